@@ -35,8 +35,10 @@ import { admitLevel } from './membership/feature-level.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
 import { newHistory } from './membership/new-history.ts'
 import type { Sender } from './notify/sender.ts'
+import { SiteDispatch } from './proxy/site-dispatch.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
 import { SessionGate } from './session-gate.ts'
+import { imagesOfReleases } from './specs/release-needs.ts'
 import { Standbys } from './standbys.ts'
 import { updateNode } from './store/node-writer.ts'
 import { sizeLimited } from './store/size-limits.ts'
@@ -205,6 +207,8 @@ export class Manager {
       view: this.store,
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: this.proposer,
+      siteFeed: (given) => new SiteDispatch(given),
+      imagesOfReleases,
       secretDrivers: options.secretDrivers,
       copyImage: options.copyImage,
       smallUpTo: options.smallUpTo,

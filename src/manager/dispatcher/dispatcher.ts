@@ -46,7 +46,7 @@ import { SMALL_UP_TO } from './peer-directory.ts'
 import { ReturningWorkers } from './returning-workers.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
-import { SiteDispatch } from './site-dispatch.ts'
+import type { SiteFeed, SiteFeedOptions } from './site-feed.ts'
 import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
@@ -66,6 +66,9 @@ export interface DispatcherOptions {
   readonly view: StoreView
   readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
   readonly proposer: Proposer
+  readonly siteFeed: (options: SiteFeedOptions) => SiteFeed
+  /** the images that a rollback may need */
+  readonly imagesOfReleases: (view: StoreView) => readonly string[]
   /** undefined if this manager has no secret drivers; tasks that need one are then rejected */
   readonly secretDrivers?: SecretDrivers | undefined
   readonly copyImage?: ImageCopier | undefined
@@ -88,7 +91,7 @@ export class Dispatcher {
   readonly #dataPlane: DataPlaneDispatch
   readonly #departures: Departures
   readonly #clones: CloneGuard
-  readonly #sites: SiteDispatch
+  readonly #sites: SiteFeed
   readonly #attachments: Attachments
   readonly #secrets: DriverSecrets
   readonly #streams: StreamBroker
@@ -148,7 +151,7 @@ export class Dispatcher {
       },
     })
     this.clocks = new ClockWatch({ ...options, write: (nodeId, change) => void this.#write(nodeId, change, () => {}) })
-    this.#sites = new SiteDispatch({ ...options, sessions: this.#sessions })
+    this.#sites = options.siteFeed({ ...options, sessions: this.#sessions })
     this.#attachments = new Attachments(options)
     this.#secrets = new DriverSecrets({
       ...options,
@@ -157,7 +160,7 @@ export class Dispatcher {
     })
     this.#streams = new StreamBroker(options)
     this.#images = new ImageSupply(options)
-    this.#keptImages = new KeptImages(options.view)
+    this.#keptImages = new KeptImages(options.view, options.imagesOfReleases)
     this.#nextImages = new NextImageDispatch({ ...options, sessions: this.#sessions })
   }
 

@@ -3,15 +3,16 @@
 import { cleanUpOf } from '../../api/cluster-settings.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
 import type { StoreObject } from '../../api/objects.ts'
-import { imagesOfReleases } from '../specs/release-needs.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
 export class KeptImages {
   readonly #view: StoreView
+  readonly #ofReleases: (view: StoreView) => readonly string[]
   #names: readonly string[] = []
 
-  constructor(view: StoreView) {
+  constructor(view: StoreView, ofReleases: (view: StoreView) => readonly string[]) {
     this.#view = view
+    this.#ofReleases = ofReleases
   }
 
   /** Call this when this manager becomes the leader. */
@@ -39,7 +40,7 @@ export class KeptImages {
   #find(): readonly string[] {
     const { afterMs, onPressure } = cleanUpOf(this.#view.cluster()?.spec)
     const isOn = afterMs !== undefined || onPressure
-    const ofReleases = imagesOfReleases(this.#view).filter((image) => isOn || parseBuiltImage(image))
+    const ofReleases = this.#ofReleases(this.#view).filter((image) => isOn || parseBuiltImage(image))
     return [...new Set([...ofReleases, ...this.#view.list('service').flatMap(builtImagesOf)])].sort()
   }
 }

@@ -15,6 +15,8 @@ import { SeededRandom } from '../../../src/lib/random.ts'
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts'
 import type { ImageCopier } from '../../../src/manager/dispatcher/image-supply.ts'
 import type { SecretDrivers } from '../../../src/manager/dispatcher/secret-request.ts'
+import { SiteDispatch } from '../../../src/manager/proxy/site-dispatch.ts'
+import { imagesOfReleases } from '../../../src/manager/specs/release-needs.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, Transaction } from '../../../src/manager/store/types.ts'
@@ -116,6 +118,8 @@ export class Dispatched implements Proposer {
       view: this.store,
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: this,
+      siteFeed: (given) => new SiteDispatch(given),
+      imagesOfReleases,
       secretDrivers: { get: (...asked) => this.driver(...asked) },
       copyImage: (...asked) => this.copyImage(...asked),
       clock: this.machine,

@@ -8,28 +8,23 @@ import { blindSite } from '../../api/http/blind-site.ts'
 import { olderSite } from '../../api/http/older-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasFront, proxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Timer } from '../../lib/clock.ts'
+import type { Session } from '../dispatcher/session.ts'
+import type { SiteFeed, SiteFeedOptions } from '../dispatcher/site-feed.ts'
 import { proxyService } from '../http/proxy-service.ts'
 import { routeTable } from '../http/route-table.ts'
 import { changesRoutes } from '../http/service-routes.ts'
 import { siteOf } from '../http/sites.ts'
 import { ACCOUNT_ID, thumbprintOf } from '../http/web-certificates.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { StoreEvent } from '../store/types.ts'
 import { hasEndpoints, isServing } from '../tasks/serving.ts'
-import type { Session } from './session.ts'
-
-export interface SiteDispatchOptions {
-  readonly view: StoreView
-  readonly sessions: ReadonlyMap<string, Session>
-  readonly clock: Clock
-}
 
 /** Each flush looks at every site, so changes within this time go out together. */
 const GATHER_MS = 20
 const SITES_PER_MESSAGE = 100
 
-export class SiteDispatch {
-  readonly #options: SiteDispatchOptions
+export class SiteDispatch implements SiteFeed {
+  readonly #options: SiteFeedOptions
   /** the feature level of each worker that can run a proxy */
   readonly #capable = new WeakMap<Session, number>()
   /** sessions that have all of `#sites` */
@@ -39,7 +34,7 @@ export class SiteDispatch {
   #settings = DEFAULT_PROXY_SETTINGS
   #timer: Timer | undefined
 
-  constructor(options: SiteDispatchOptions) {
+  constructor(options: SiteFeedOptions) {
     this.#options = options
   }
 

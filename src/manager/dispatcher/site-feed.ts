@@ -1,0 +1,19 @@
+// All that the dispatcher knows of routes: a feed that it tells about sessions and changes, and that sends proxies what they need.
+
+import type { Clock } from '../../lib/clock.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { Session } from './session.ts'
+
+export interface SiteFeed {
+  /** @param featureLevel that of the session's worker */
+  begins(session: Session, featureLevel: number): void
+  observe(events: readonly StoreEvent[]): void
+  /** The leadership has ended. */
+  clear(): void
+}
+
+export interface SiteFeedOptions {
+  readonly view: StoreView
+  readonly sessions: ReadonlyMap<string, Session>
+  readonly clock: Clock
+}
