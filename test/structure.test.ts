@@ -9,12 +9,14 @@ const ROOT = process.cwd()
 
 /** What each folder of src/ may import from the others. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
-  cli: ['api', 'lib'],
+  cli: ['planner', 'traefik', 'api', 'lib'],
   ui: ['api', 'lib'],
   daemon: ['manager', 'worker', 'overlay', 'raft', 'api', 'lib'],
-  manager: ['raft', 'api', 'lib'],
+  manager: ['planner', 'traefik', 'raft', 'api', 'lib'],
   worker: ['overlay', 'api', 'lib'],
   overlay: ['api', 'lib'],
+  planner: ['api', 'lib'],
+  traefik: ['api', 'lib'],
   raft: ['lib'],
   api: ['lib'],
   lib: [],

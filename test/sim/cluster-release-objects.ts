@@ -3,8 +3,9 @@
 
 import type { DeployRequest, ReleasedService } from '../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL, withReferences } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
+import { withReferences } from '../../src/planner/plan-stack.ts'
 import { STACK } from './cluster-release-watch.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'

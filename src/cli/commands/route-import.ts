@@ -1,13 +1,13 @@
 // `swarmctl route import` prints the routes that the labels of a stack file become. It needs no cluster.
 
-import { guardGaps, type NamedRoute } from '../../api/http/guard-gaps.ts'
-import { misplacedLabels, portMistakes, unreadLabels } from '../../api/http/label-mistakes.ts'
 import { routeFeatures, routeUrl } from '../../api/http/route.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
-import { traefikFrontAdvice } from '../../api/http/traefik-front.ts'
-import { traefikRoutes } from '../../api/http/traefik-labels.ts'
-import { sharedMiddlewares } from '../../api/http/traefik-middlewares.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
+import { guardGaps, type NamedRoute } from '../../traefik/guard-gaps.ts'
+import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
+import { traefikFrontAdvice } from '../../traefik/traefik-front.ts'
+import { traefikRoutes } from '../../traefik/traefik-labels.ts'
+import { sharedMiddlewares } from '../../traefik/traefik-middlewares.ts'
 import { convertService } from '../compose/convert-service.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'

@@ -3,12 +3,12 @@
 
 import { type Peer, type PeerName, type PeerUrl, type Route, routeUrl } from '../../api/http/route.ts'
 import { orElse } from '../../api/http/route-values.ts'
-import { sectionsOf } from '../../api/http/traefik-middlewares.ts'
-import { traefikService } from '../../api/http/traefik-services.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { sectionsOf } from '../../traefik/traefik-middlewares.ts'
+import { traefikService } from '../../traefik/traefik-services.ts'
 import type { StoreView } from '../store/types.ts'
 import { isApart, type RouteReader } from './service-routes.ts'
 

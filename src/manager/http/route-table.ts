@@ -2,8 +2,6 @@
 // source, so they follow every update and rollback of a service.
 
 import type { AcmeChoice } from '../../api/http/acme-settings.ts'
-import { guardGaps } from '../../api/http/guard-gaps.ts'
-import { portMistakes } from '../../api/http/label-mistakes.ts'
 import {
   type Peer,
   type PeerName,
@@ -18,6 +16,8 @@ import { targetPorts } from '../../api/listening.ts'
 import type { Service } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
+import { guardGaps } from '../../traefik/guard-gaps.ts'
+import { portMistakes } from '../../traefik/label-mistakes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isServing } from '../tasks/serving.ts'
 import { newest } from '../tasks/slots.ts'

@@ -4,11 +4,11 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/http/route.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
-import { traefikRoutes } from '../../api/http/traefik-labels.ts'
-import { type Middleware, sharedMiddlewares } from '../../api/http/traefik-middlewares.ts'
 import type { Service } from '../../api/objects.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
+import { traefikRoutes } from '../../traefik/traefik-labels.ts'
+import { type Middleware, sharedMiddlewares } from '../../traefik/traefik-middlewares.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
 export type RouteReader = (spec: ServiceSpec | undefined) => ServiceRoutes

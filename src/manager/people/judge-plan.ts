@@ -3,15 +3,9 @@
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import {
-  type PlannedAction,
-  payloadLabels,
-  type WantedService,
-  type WantedStack,
-  withKept,
-  withReferences,
-} from '../../api/stack-plan.ts'
+import type { PlannedAction, WantedService, WantedStack } from '../../api/stack-plan.ts'
 import { networkCreateDecoder, networkSpecOf } from '../../api/validation/object-decoders.ts'
+import { payloadLabels, withKept, withReferences } from '../../planner/plan-stack.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { withHiddenValues } from './hidden-values.ts'

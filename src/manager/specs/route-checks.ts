@@ -1,14 +1,14 @@
 // Checks the routes of a new or updated service against the store.
 
-import { guardGaps } from '../../api/http/guard-gaps.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
-import { misplacedLabels, portMistakes, unreadLabels } from '../../api/http/label-mistakes.ts'
 import { routeUrl } from '../../api/http/route.ts'
 import { orElse } from '../../api/http/route-values.ts'
 import type { Service } from '../../api/objects.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
+import { guardGaps } from '../../traefik/guard-gaps.ts'
+import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
 import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
 import { externalAccount, givenCertificate, resolvedSteps, taskTrust } from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'

@@ -1,8 +1,9 @@
 // Creates the networks, secrets and configs of a plan with Docker's texts, and removes them again if the deployment is refused.
 
 import type { SecretSpec } from '../../../api/spec.ts'
-import { type PlannedAction, payloadLabels, type StackPlan } from '../../../api/stack-plan.ts'
+import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
+import { payloadLabels } from '../../../planner/plan-stack.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { ConnectionError } from '../../docker/connection-error.ts'
 import { CliError } from '../../line/cli-error.ts'

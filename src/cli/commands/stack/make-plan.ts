@@ -3,7 +3,8 @@
 // code.
 
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
-import { ANY_STACK, type CurrentPayload, planStack, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
+import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
+import { type CurrentPayload, planStack } from '../../../planner/plan-stack.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { displayImage, withDefaultTag } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'

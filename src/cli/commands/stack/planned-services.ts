@@ -2,7 +2,8 @@
 
 import type { SecretJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { type PlannedAction, type StackPlan, withKept, withReferences } from '../../../api/stack-plan.ts'
+import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import { withKept, withReferences } from '../../../planner/plan-stack.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'

@@ -2,12 +2,12 @@
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { httpSettings } from '../../../api/http/http-settings.ts'
-import { misplacedLabels, unreadLabels } from '../../../api/http/label-mistakes.ts'
 import { olderFate } from '../../../api/http/older-site.ts'
 import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/http/route.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
 import { someOf } from '../../../lib/some-of.ts'
+import { misplacedLabels, unreadLabels } from '../../../traefik/label-mistakes.ts'
 import { type CertificateState, certificateState } from '../../http/certificate-state.ts'
 import { overruledCertificates } from '../../http/overruled-certificates.ts'
 import { lostProxyNodes, proxyNodes, proxyObstacle } from '../../http/proxy-service.ts'

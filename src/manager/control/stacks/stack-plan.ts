@@ -8,11 +8,7 @@ import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warni
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
 import {
   ANY_STACK,
-  type CurrentNetwork,
-  type CurrentPayload,
-  type CurrentService,
   type PlannedAction,
-  planStack,
   STACK_LABEL,
   type StackPlan,
   VERSION_OF_LABEL,
@@ -20,6 +16,12 @@ import {
 } from '../../../api/stack-plan.ts'
 import { serviceLabelProblem, volumeLabelProblem } from '../../../api/validation/labels.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
+import {
+  type CurrentNetwork,
+  type CurrentPayload,
+  type CurrentService,
+  planStack,
+} from '../../../planner/plan-stack.ts'
 import { routedObjects } from '../../http/route-objects.ts'
 import { routeReader } from '../../http/service-routes.ts'
 import { checkInWhole, wholeView } from '../../people/scoped-view.ts'

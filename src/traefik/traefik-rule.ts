@@ -1,10 +1,10 @@
 // Parses the rule of a Traefik router (versions 2 and 3) into its alternatives, each with one host and one path.
 
-import { ValueError } from '../../lib/go-text/strconv.ts'
-import { quoted, regexOf } from './go-regex.ts'
-import { headerNameOf, headerValueOf } from './header-values.ts'
-import { type Condition, MAX_ROUTES, type Route } from './route.ts'
-import { hostOf, invalid, pathOf, rangesOf } from './route-values.ts'
+import { quoted, regexOf } from '../api/http/go-regex.ts'
+import { headerNameOf, headerValueOf } from '../api/http/header-values.ts'
+import { type Condition, MAX_ROUTES, type Route } from '../api/http/route.ts'
+import { hostOf, invalid, pathOf, rangesOf } from '../api/http/route-values.ts'
+import { ValueError } from '../lib/go-text/strconv.ts'
 import { hostsMatching, templateRegex } from './traefik-hosts.ts'
 
 export type Alternative = Pick<Route, 'host' | 'path' | 'match' | 'when'>

@@ -1,8 +1,8 @@
 // Finds the settings that stand for the flags of Traefik's own service about proxies in front of it.
 
-import { PROXY } from '../settings/proxy.ts'
-import type { ContainerSpec } from '../spec.ts'
-import { sendersIn } from './route-values.ts'
+import { sendersIn } from '../api/http/route-values.ts'
+import { PROXY } from '../api/settings/proxy.ts'
+import type { ContainerSpec } from '../api/spec.ts'
 
 const OPTIONS = { forwardedHeaders: PROXY.trustedProxies.label, proxyProtocol: PROXY.proxyProtocolFrom.label } as const
 

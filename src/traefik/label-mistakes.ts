@@ -1,11 +1,11 @@
 // Labels that are valid, but probably do not mean what their author thinks.
 
-import { suggestions } from '../../lib/suggest.ts'
-import { HTTP_LABEL } from '../settings/routes.ts'
-import { isRouteOption, settingOf } from '../settings/table.ts'
-import { ROUTES_ARE_OPEN, routeLabelWarnings } from '../settings/warnings.ts'
-import type { Labels, ServiceSpec } from '../spec.ts'
-import { type Route, routeUrl } from './route.ts'
+import { type Route, routeUrl } from '../api/http/route.ts'
+import { HTTP_LABEL } from '../api/settings/routes.ts'
+import { isRouteOption, settingOf } from '../api/settings/table.ts'
+import { ROUTES_ARE_OPEN, routeLabelWarnings } from '../api/settings/warnings.ts'
+import type { Labels, ServiceSpec } from '../api/spec.ts'
+import { suggestions } from '../lib/suggest.ts'
 import { guardingLabel } from './traefik-labels.ts'
 import type { Middleware } from './traefik-middlewares.ts'
 

@@ -1,12 +1,6 @@
 // Translates the Traefik labels of a service (versions 2 and 3) into routes, and names what it cannot translate. If
 // that part may restrict access, the routes answer 503: leaving them out would pass their requests to a wider route.
 
-import { parseAddress } from '../../lib/cidr.ts'
-import { ValueError } from '../../lib/go-text/strconv.ts'
-import { HTTP_LABEL } from '../settings/routes.ts'
-import { settingOf } from '../settings/table.ts'
-import type { Labels } from '../spec.ts'
-import { withoutForeignIdentities } from './identity-headers.ts'
 import {
   isFallback,
   isGuard,
@@ -15,9 +9,15 @@ import {
   type RouteOptions,
   type ServiceRoutes,
   UNAVAILABLE,
-} from './route.ts'
-import { tlsOptions } from './route-labels.ts'
-import { itemsOf, numberOf, orElse, switchOf } from './route-values.ts'
+} from '../api/http/route.ts'
+import { tlsOptions } from '../api/http/route-labels.ts'
+import { itemsOf, numberOf, orElse, switchOf } from '../api/http/route-values.ts'
+import { HTTP_LABEL } from '../api/settings/routes.ts'
+import { settingOf } from '../api/settings/table.ts'
+import type { Labels } from '../api/spec.ts'
+import { parseAddress } from '../lib/cidr.ts'
+import { ValueError } from '../lib/go-text/strconv.ts'
+import { withoutForeignIdentities } from './identity-headers.ts'
 import {
   type Fields,
   type Middleware,

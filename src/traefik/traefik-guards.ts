@@ -1,9 +1,9 @@
 // Translates those of Traefik's middlewares that decide who gets in.
 
-import { ValueError } from '../../lib/go-text/strconv.ts'
-import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from './header-values.ts'
-import type { RouteStep } from './route.ts'
-import { itemsOf, nameOf, numberOf, orElse, rangesOf, usersOf } from './route-values.ts'
+import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from '../api/http/header-values.ts'
+import type { RouteStep } from '../api/http/route.ts'
+import { itemsOf, nameOf, numberOf, orElse, rangesOf, usersOf } from '../api/http/route-values.ts'
+import { ValueError } from '../lib/go-text/strconv.ts'
 import type { TraefikOptions } from './traefik-options.ts'
 
 const WEAK_USER = /^[\w.@+-]{1,128}:(?:\$(?:apr)?1\$[^$\s]{1,8}\$[./A-Za-z0-9]{22}|\{SHA\}[+/A-Za-z0-9]{27}=)$/
