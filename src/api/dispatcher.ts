@@ -10,6 +10,7 @@ import type { AnswerQuery } from './http/answer-counts.ts'
 import type { SitesMessage } from './http/site.ts'
 import type { NextImage } from './images/next-image.ts'
 import type { KeptQuery } from './logs/kept-logs.ts'
+import type { LogOptions } from './logs/log-options.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { NodeOrder, OrderNote } from './node-order.ts'
 import type { NodeRanges } from './node-ranges.ts'
@@ -324,30 +325,6 @@ export const SESSION_CLOSE = {
   /** another machine is this node; only for workers with a `runId` */
   clone: 4006,
 } as const
-
-export interface LogOptions {
-  readonly follow: boolean
-  /** number of last lines; undefined: all */
-  readonly tail: number | undefined
-  /** `since` and `until` are Unix times as text, such as `1700000000.123`; '' means no limit */
-  readonly since: string
-  readonly until: string
-  readonly stdout: boolean
-  readonly stderr: boolean
-  /**
-   * Whether each line contains the log driver's details, as for `docker logs --details`. The stream then begins with
-   * DETAILS_FRAME. Older workers ignore this option: they send neither details nor DETAILS_FRAME.
-   */
-  readonly details?: boolean
-  /** Only lines that match are sent, and `tail` counts these. Only for workers with LEVELS.keptLogs. */
-  readonly grep?: Grep
-}
-
-export interface Grep {
-  /** in RE2's syntax */
-  readonly pattern: string
-  readonly ignoreCase: boolean
-}
 
 /**
  * Announces that each later line has the log driver's details after its timestamp. It is an empty frame with the stream

@@ -1,6 +1,7 @@
 // The objects of the replicated store. They are immutable: an update replaces the whole object. `spec` is what the user
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
+import type { StoredRecord } from './audit.ts'
 import type { CloneRecord } from './clones.ts'
 import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
@@ -9,7 +10,6 @@ import type { HttpRole } from './http/backend-address.ts'
 import type { ChannelRecord } from './notify/records.ts'
 import type { TaskCause } from './observe/task-cause.ts'
 import type { TaskWait } from './observe/task-wait.ts'
-import type { StoredRecord } from './people/audit.ts'
 import type { StackRecord, UserRecord } from './people/records.ts'
 import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
 import type {

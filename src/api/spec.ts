@@ -3,8 +3,7 @@
 // omits empty fields and sends null for nil; readers treat both as absent.
 
 import type { DiskPressure } from './disk-pressure.ts'
-import type { ProxyReport } from './http/site.ts'
-import type { FailingRoute, MemoryShortage } from './observe/node-troubles.ts'
+import type { FailingRoute, MemoryShortage } from './node-troubles.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -402,4 +401,13 @@ export interface NetworkSpec extends Annotations {
   readonly IPAMOptions?: { readonly Driver?: Driver; readonly Configs?: readonly IpamConfig[] }
   readonly ConfigFrom?: { readonly Network?: string }
   readonly Scope?: string
+}
+
+/** The state of a node's proxy, in the node's description. */
+export interface ProxyReport {
+  /** the thumbprint in the configuration that the proxy has loaded */
+  readonly Thumbprint: string
+  readonly Problem: string
+  /** false with Caddy 2.6; missing below feature level 8 */
+  readonly HasAllSteps?: boolean
 }

@@ -3,11 +3,11 @@
 import { LEVELS } from './feature-levels.ts'
 import { taskHookLabel } from './hooks/task-hooks.ts'
 import type { Task } from './objects.ts'
-import { hasSocketRole } from './people/socket-checks.ts'
 import { SOCKET_ROLE_LABEL } from './people/socket-role.ts'
 import { hasSecretVariables } from './secret-variables.ts'
 import { checksReadiness } from './service-labels.ts'
 import { SERVICE } from './settings/services.ts'
+import { hasSocketRole } from './socket-checks.ts'
 
 export interface WorkerNeed {
   readonly level: number

@@ -1,6 +1,6 @@
 // A task trusts the header in which a guard names the user, whichever route the request took.
 
-import type { Route } from '../api/http/route.ts'
+import type { Route } from '../api/routes/route.ts'
 
 /** A client may send its own credentials on a route without a guard. */
 const CREDENTIALS: readonly string[] = ['Authorization', 'Cookie']

@@ -1,6 +1,6 @@
 // Labels that are valid, but probably do not mean what their author thinks.
 
-import { type Route, routeUrl } from '../api/http/route.ts'
+import { type Route, routeUrl } from '../api/routes/route.ts'
 import { HTTP_LABEL } from '../api/settings/routes.ts'
 import { isRouteOption, settingOf } from '../api/settings/table.ts'
 import { ROUTES_ARE_OPEN, routeLabelWarnings } from '../api/settings/warnings.ts'

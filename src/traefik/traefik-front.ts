@@ -1,6 +1,6 @@
 // Finds the settings that stand for the flags of Traefik's own service about proxies in front of it.
 
-import { sendersIn } from '../api/http/route-values.ts'
+import { sendersIn } from '../api/routes/route-values.ts'
 import { PROXY } from '../api/settings/proxy.ts'
 import type { ContainerSpec } from '../api/spec.ts'
 

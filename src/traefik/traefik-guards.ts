@@ -1,8 +1,8 @@
 // Translates those of Traefik's middlewares that decide who gets in.
 
-import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from '../api/http/header-values.ts'
-import type { RouteStep } from '../api/http/route.ts'
-import { itemsOf, nameOf, numberOf, orElse, rangesOf, usersOf } from '../api/http/route-values.ts'
+import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from '../api/routes/header-values.ts'
+import type { RouteStep } from '../api/routes/route.ts'
+import { itemsOf, nameOf, numberOf, orElse, rangesOf, usersOf } from '../api/routes/route-values.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 import type { TraefikOptions } from './traefik-options.ts'
 

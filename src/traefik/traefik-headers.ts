@@ -1,9 +1,9 @@
 // Translates Traefik's middleware `headers`: custom headers, security headers, CORS and allowed hosts.
 
-import { regexesOf } from '../api/http/go-regex.ts'
-import { fewHeaders, headerNameOf, headerValueOf, originOf, tokensOf } from '../api/http/header-values.ts'
-import type { Header, Route, Step } from '../api/http/route.ts'
-import { invalid, itemsOf, numberOf, orElse } from '../api/http/route-values.ts'
+import { regexesOf } from '../api/routes/go-regex.ts'
+import { fewHeaders, headerNameOf, headerValueOf, originOf, tokensOf } from '../api/routes/header-values.ts'
+import type { Header, Route, Step } from '../api/routes/route.ts'
+import { invalid, itemsOf, numberOf, orElse } from '../api/routes/route-values.ts'
 import type { TraefikOptions } from './traefik-options.ts'
 
 const TEXT_HEADERS = {

@@ -1,9 +1,9 @@
 // Translates Traefik's HostRegexp. The proxy finds routes and certificates by host, so an expression becomes names or
 // a wildcard where it can.
 
-import { quoted, regexOf } from '../api/http/go-regex.ts'
-import type { Route } from '../api/http/route.ts'
-import { hostOf, orElse } from '../api/http/route-values.ts'
+import { quoted, regexOf } from '../api/routes/go-regex.ts'
+import type { Route } from '../api/routes/route.ts'
+import { hostOf, orElse } from '../api/routes/route-values.ts'
 
 const MAX_NAMES = 64
 /** `{name}` or `{name:expression}` of Traefik 2 */

@@ -1,6 +1,7 @@
 // Translates the Traefik labels of a service (versions 2 and 3) into routes, and names what it cannot translate. If
 // that part may restrict access, the routes answer 503: leaving them out would pass their requests to a wider route.
 
+import { tlsOptions } from '../api/http/route-labels.ts'
 import {
   isFallback,
   isGuard,
@@ -9,9 +10,8 @@ import {
   type RouteOptions,
   type ServiceRoutes,
   UNAVAILABLE,
-} from '../api/http/route.ts'
-import { tlsOptions } from '../api/http/route-labels.ts'
-import { itemsOf, numberOf, orElse, switchOf } from '../api/http/route-values.ts'
+} from '../api/routes/route.ts'
+import { itemsOf, numberOf, orElse, switchOf } from '../api/routes/route-values.ts'
 import { HTTP_LABEL } from '../api/settings/routes.ts'
 import { settingOf } from '../api/settings/table.ts'
 import type { Labels } from '../api/spec.ts'

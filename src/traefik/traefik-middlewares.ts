@@ -1,9 +1,9 @@
 // Translates Traefik's middlewares into the steps of a route.
 
-import { regexesOf, regexOf } from '../api/http/go-regex.ts'
-import { urlTemplateOf } from '../api/http/header-values.ts'
-import type { Route, RouteStep } from '../api/http/route.ts'
-import { folderOf, invalid, itemsOf, numberOf, orElse, wordOf } from '../api/http/route-values.ts'
+import { regexesOf, regexOf } from '../api/routes/go-regex.ts'
+import { urlTemplateOf } from '../api/routes/header-values.ts'
+import type { Route, RouteStep } from '../api/routes/route.ts'
+import { folderOf, invalid, itemsOf, numberOf, orElse, wordOf } from '../api/routes/route-values.ts'
 import type { Labels } from '../api/spec.ts'
 import { STACK_LABEL } from '../api/stack-plan.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'

@@ -1,6 +1,6 @@
 // The options of one of Traefik's middlewares. What no translation has read stays, so that the caller can name it.
 
-import { orElse, switchOf } from '../api/http/route-values.ts'
+import { orElse, switchOf } from '../api/routes/route-values.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 
 const MAX_OPTIONS = 256

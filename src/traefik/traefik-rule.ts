@@ -1,9 +1,9 @@
 // Parses the rule of a Traefik router (versions 2 and 3) into its alternatives, each with one host and one path.
 
-import { quoted, regexOf } from '../api/http/go-regex.ts'
-import { headerNameOf, headerValueOf } from '../api/http/header-values.ts'
-import { type Condition, MAX_ROUTES, type Route } from '../api/http/route.ts'
-import { hostOf, invalid, pathOf, rangesOf } from '../api/http/route-values.ts'
+import { quoted, regexOf } from '../api/routes/go-regex.ts'
+import { headerNameOf, headerValueOf } from '../api/routes/header-values.ts'
+import { type Condition, MAX_ROUTES, type Route } from '../api/routes/route.ts'
+import { hostOf, invalid, pathOf, rangesOf } from '../api/routes/route-values.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 import { hostsMatching, templateRegex } from './traefik-hosts.ts'
 

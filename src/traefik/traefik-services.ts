@@ -1,8 +1,8 @@
 // Translates the labels of one of Traefik's services: how the proxy speaks to the tasks.
 
-import type { Route, RouteOptions, Step } from '../api/http/route.ts'
 import { STICKY_COOKIE } from '../api/http/route-labels.ts'
-import { folderOf, hostOf, nameOf, orElse, portOf, wordOf } from '../api/http/route-values.ts'
+import type { Route, RouteOptions, Step } from '../api/routes/route.ts'
+import { folderOf, hostOf, nameOf, orElse, portOf, wordOf } from '../api/routes/route-values.ts'
 import type { Fields } from './traefik-middlewares.ts'
 
 export function traefikService(

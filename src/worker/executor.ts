@@ -2,9 +2,9 @@
 // pass test/worker/executor-conformance.ts. An executor decides nothing: it carries out single steps of a task and reports what it
 // observes.
 
-import type { LogOptions } from '../api/dispatcher.ts'
 import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { NextImage } from '../api/images/next-image.ts'
+import type { LogOptions } from '../api/logs/log-options.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { NodeDescription, Platform, PortConfig } from '../api/spec.ts'

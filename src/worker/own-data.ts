@@ -1,9 +1,9 @@
 // What a worker knows by itself about the data that slots return to: the mounts of its tasks. It knows neither the cluster's labels nor the
 // services without a task here, so this stands in only when no manager can be asked. Pure.
 
+import { dataMounts } from '../api/data-mounts.ts'
 import type { Task } from '../api/objects.ts'
 import { labelledToStay } from '../api/volumes/labels.ts'
-import { dataMounts } from '../api/volumes/mounts.ts'
 import type { FoundVolume } from '../api/volumes/orders.ts'
 import { compareText } from '../lib/compare-text.ts'
 

@@ -1,7 +1,8 @@
 // Provides the data of streams that managers can request from this node: logs of tasks and of proxies, usage, and results of network probes.
 
-import type { LogOptions, StreamRequest } from '../api/dispatcher.ts'
-import { PROXY_SERVICE } from '../api/http/route.ts'
+import type { StreamRequest } from '../api/dispatcher.ts'
+import type { LogOptions } from '../api/logs/log-options.ts'
+import { PROXY_SERVICE } from '../api/routes/route.ts'
 import type { Clock } from '../lib/clock.ts'
 import { encode } from '../lib/codec.ts'
 import { CodedError } from '../lib/errors.ts'

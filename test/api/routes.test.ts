@@ -3,10 +3,10 @@
 import fc from 'fast-check'
 import t from 'tap'
 import { clusterDirectory } from '../../src/api/http/acme-settings.ts'
-import { routeFeatures, routeUrl, type ServiceRoutes } from '../../src/api/http/route.ts'
 import { labelRoutes } from '../../src/api/http/route-labels.ts'
+import { clusterSettingProblem } from '../../src/api/label-checks.ts'
+import { routeFeatures, routeUrl, type ServiceRoutes } from '../../src/api/routes/route.ts'
 import type { Labels } from '../../src/api/spec.ts'
-import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { traefikRoutes } from '../../src/traefik/traefik-labels.ts'
 import { ANN } from '../support/htpasswd.ts'
 

@@ -4,8 +4,8 @@ import t from 'tap'
 import { storedServiceSpec } from '../../src/api/defaults.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
 import { expandText, type TemplateContext } from '../../src/api/task-template.ts'
-import { validateServiceSpec } from '../../src/api/validation/service-spec.ts'
 import { takes, textOf } from '../../src/lib/go-text/template/functions.ts'
+import { validateServiceSpec } from '../../src/manager/specs/service-spec.ts'
 
 const TASK: TemplateContext = {
   service: { id: 'sid', name: 'web', labels: { 'a.b': 'dotted', tier: 'front' } },

@@ -3,6 +3,13 @@
 import t from 'tap'
 import { serviceSpecWithDefaults, storedServiceSpec, swarmSpecWithDefaults } from '../../src/api/defaults.ts'
 import { httpStatus } from '../../src/api/error-status.ts'
+import {
+  validateConfigSpec,
+  validateInit,
+  validateJoin,
+  validateNetworkSpec,
+  validateSecretSpec,
+} from '../../src/api/object-checks.ts'
 import { drainTimeMs, hasClientAffinity, prefersLocal } from '../../src/api/service-labels.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { specsEqual } from '../../src/api/spec-equality.ts'
@@ -15,19 +22,12 @@ import {
   secretSpecDecoder,
   swarmSpecDecoder,
 } from '../../src/api/validation/object-decoders.ts'
-import {
-  validateConfigSpec,
-  validateInit,
-  validateJoin,
-  validateNetworkSpec,
-  validateSecretSpec,
-} from '../../src/api/validation/payload.ts'
 import { serviceSpecDecoder } from '../../src/api/validation/service-decoder.ts'
-import { validateServiceRequest, validateServiceSpec } from '../../src/api/validation/service-spec.ts'
-import { validateSwarmSpec } from '../../src/api/validation/swarm-spec.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { writeExactJson } from '../../src/lib/exact-json.ts'
+import { validateServiceRequest, validateServiceSpec } from '../../src/manager/specs/service-spec.ts'
+import { validateSwarmSpec } from '../../src/manager/specs/swarm-spec.ts'
 
 function decodeService(spec: unknown): ServiceSpec {
   return decodeBody(serviceSpecDecoder, JSON.stringify(spec))

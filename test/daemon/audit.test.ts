@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:tls'
 import t from 'tap'
-import type { AuditLine } from '../../src/api/people/audit.ts'
+import type { AuditLine } from '../../src/api/audit.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { WhyJson } from '../../src/api/why.ts'

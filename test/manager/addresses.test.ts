@@ -1,9 +1,9 @@
 // Networks, virtual addresses and the addresses of tasks in the store.
 
 import t from 'tap'
+import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import { type Network, type Task, taskName } from '../../src/api/objects.ts'
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
-import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { blockOf } from '../../src/lib/address-block.ts'
 import {
   addressCount,

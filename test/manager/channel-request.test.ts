@@ -1,7 +1,7 @@
 // Each type of channel gets a request within its receiver's limits, in which what users wrote stays text.
 
 import t from 'tap'
-import { settingsFromJson } from '../../src/api/notify/channel-json.ts'
+import { settingsFromJson } from '../../src/api/channel-json.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { channelRequest } from '../../src/manager/notify/channel-request.ts'
 import { type Attempt, NotifiedCluster } from '../sim/notified-cluster.ts'

@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import type { DataPlaneReport } from '../../src/api/data-plane.ts'
+import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import {
   BACKEND_SUBNET_LABEL,
   DEFAULT_NODE_RANGES,
@@ -14,7 +15,6 @@ import {
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
 import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'
-import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { formatCidr } from '../../src/lib/cidr.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
 import { requireMovableRanges, withNodeRanges } from '../../src/manager/addresses/node-range-choice.ts'

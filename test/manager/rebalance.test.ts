@@ -3,11 +3,11 @@
 
 import t, { type Test } from 'tap'
 import { rebalanceSettings } from '../../src/api/cluster-settings.ts'
+import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import type { Rebalance, Task } from '../../src/api/objects.ts'
 import type { RebalancePlanJson, RebalanceRequestJson } from '../../src/api/rebalance.ts'
 import { CLUSTER } from '../../src/api/settings/cluster.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { ControlContext } from '../../src/manager/control/context.ts'
 import {

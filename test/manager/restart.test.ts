@@ -2,11 +2,11 @@
 // are in the store, so each scenario may change its leader at any moment.
 
 import t, { type Test } from 'tap'
+import { serviceLabelProblem } from '../../src/api/label-checks.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { restartMaxDelayMs } from '../../src/api/service-labels.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
-import { serviceLabelProblem } from '../../src/api/validation/labels.ts'
 import { formatTime, parseTime } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 import { why } from '../../src/manager/control/why/why.ts'

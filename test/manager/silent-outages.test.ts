@@ -1,7 +1,7 @@
 // Outages behind tasks that look well, beside a leader's real loops: routes, jobs, memory, and room that others hold.
 
 import t, { type Test } from 'tap'
-import type { FailingRoute } from '../../src/api/observe/node-troubles.ts'
+import type { FailingRoute } from '../../src/api/node-troubles.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { Labels, NodeDescription, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'

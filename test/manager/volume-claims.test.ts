@@ -1,9 +1,9 @@
 // A slot keeps its data through scaling, renaming and imports; readers follow the writer; writers do not overlap.
 
 import t from 'tap'
+import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
-import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'
 import { claimVolume } from '../../src/manager/control/volumes/volume-claims.ts'

@@ -2,9 +2,8 @@
 // rights are, through the same rights, views and proposers as at the API's door. Requests are repeated after an election as they are there.
 
 import { X509Certificate } from 'node:crypto'
-import { userName } from '../../src/api/people/audit.ts'
+import { userName } from '../../src/api/audit.ts'
 import type { Caller } from '../../src/api/people/caller.ts'
-import { NO_EXCEPTIONS } from '../../src/api/people/exceptions.ts'
 import { type Action, may } from '../../src/api/people/rights.ts'
 import type { UserSpecJson } from '../../src/api/people/user-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -20,6 +19,7 @@ import { createService, removeService, updateService } from '../../src/manager/c
 import { allow, disallow } from '../../src/manager/control/users/change-exceptions.ts'
 import { grantAccess, revokeAccess } from '../../src/manager/control/users/remote-access.ts'
 import { createUser, removeUser, requireUser, updateUser } from '../../src/manager/control/users/users.ts'
+import { NO_EXCEPTIONS } from '../../src/manager/people/exceptions.ts'
 import { guardedProposer } from '../../src/manager/people/guarded-proposer.ts'
 import { rightsOf } from '../../src/manager/people/rights-of.ts'
 import { visibleView } from '../../src/manager/people/scoped-view.ts'

@@ -1,8 +1,8 @@
 // Lists what is still wrong with data after the faults have ended and the operator has followed the cluster's advice.
 
+import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { copySettings } from '../../src/api/volumes/labels.ts'
-import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { nodeMeetsExpressions } from '../../src/manager/tasks/constraint.ts'
 import type { SimMachine } from './cluster-machine.ts'

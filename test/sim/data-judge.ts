@@ -1,9 +1,9 @@
 // Checks the five rules of docs/reference/volumes.md at each start of a container and after each change, also after a restore or a forced cluster.
 // It judges from the contents of the disks, the operator's commands and what users are told; it asks the product for no decision.
 
+import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { Task, Volume } from '../../src/api/objects.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
-import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { StoreEvent, StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'

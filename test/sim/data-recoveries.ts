@@ -1,10 +1,10 @@
 // What a recovery from a copy promises: the copy is whole, from one moment and as new as the task's notice says. An automatic recovery
 // also waits, takes no copy that is too old, and finds a fenced holder stopped.
 
+import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { Task, Volume } from '../../src/api/objects.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { WAIT_LABEL } from '../../src/api/volumes/labels.ts'
-import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { parseTime } from '../../src/lib/clock.ts'
 import { durationMs } from '../../src/lib/go-text/units.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'

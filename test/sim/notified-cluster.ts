@@ -1,6 +1,6 @@
 // The real store and the leader's notifier on virtual time, with a list of problems that the test writes and a receiver that it breaks.
 
-import type { ChannelSpecJson } from '../../src/api/notify/channel-json.ts'
+import type { ChannelSpecJson } from '../../src/api/channel-json.ts'
 import type { Channel } from '../../src/api/objects.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { sleep } from '../../src/lib/clock.ts'

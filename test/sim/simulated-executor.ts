@@ -1,8 +1,8 @@
 // Runs tasks as containers of the simulated engine. It passes the same conformance suite as DockerExecutor.
 
-import type { LogOptions } from '../../src/api/dispatcher.ts'
 import type { HookPhase } from '../../src/api/hooks/task-hooks.ts'
 import type { NextImage } from '../../src/api/images/next-image.ts'
+import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import { asMultiplexed } from '../../src/worker/docker/multiplexed.ts'

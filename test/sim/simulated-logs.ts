@@ -1,8 +1,9 @@
 // A folder and an engine's logs in memory, for the production keeper of logs.
 
-import { DETAILS_FRAME, type LogOptions } from '../../src/api/dispatcher.ts'
+import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
 import type { LogOrigin } from '../../src/api/logs/kept-logs.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
+import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'

@@ -1,6 +1,7 @@
 // The volumes of a simulated machine. The data of a volume is the list of all writes to it. A container writes to all its writable volumes
 // when it starts, while it runs, when it ends, and whenever one of them has been read without a pause, so that such a read is always outdated.
 
+import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
@@ -16,7 +17,6 @@ import {
   type Lineage,
   reusableGenerations,
 } from '../../src/api/volumes/lineage.ts'
-import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import type { Inventory, Order } from '../../src/api/volumes/orders.ts'
 import { type RequiredVolume, stampsMatch } from '../../src/api/volumes/record.ts'
 import { type Clock, formatTime, sleep } from '../../src/lib/clock.ts'

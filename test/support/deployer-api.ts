@@ -3,9 +3,9 @@
 
 import { setTimeout } from 'node:timers/promises'
 import type { Test } from 'tap'
+import type { AuditRecord } from '../../src/api/audit.ts'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
 import type { StoreObject, Volume } from '../../src/api/objects.ts'
-import type { AuditRecord } from '../../src/api/people/audit.ts'
 import type { ContainerSpec, Labels, ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'

@@ -1,7 +1,7 @@
 // The behaviour of all executors. test/worker runs these tests with the simulated one, test/e2e with a real Docker Engine.
 
 import type { Test } from 'tap'
-import type { LogOptions } from '../../src/api/dispatcher.ts'
+import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { Clock } from '../../src/lib/clock.ts'

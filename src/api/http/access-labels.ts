@@ -1,9 +1,9 @@
 // Our own labels about who gets in and about headers, and the steps that they become.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import type { Header, Route, RouteStep } from '../routes/route.ts'
 import { ROUTE_OPTIONS } from '../settings/routes.ts'
 import { settingValue, type ValueOf } from '../settings/setting.ts'
-import type { Header, Route, RouteStep } from './route.ts'
 
 const HSTS_HEADER = 'Strict-Transport-Security'
 const HSTS: Readonly<Record<string, string>> = {

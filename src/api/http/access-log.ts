@@ -1,6 +1,6 @@
 // The requests that proxies have served, as workers send them and as `GET /swarmd/routes/logs` answers: a line of JSON each.
 
-import { invalid, itemsOf } from './route-values.ts'
+import { invalid, itemsOf } from '../routes/route-values.ts'
 
 export interface AccessEntry {
   /** the end of the answer, in RFC 3339 */

@@ -1,9 +1,9 @@
 // Reads the cluster's settings for ACME, and how a service's own choice of a server changes them.
 
+import { directoryOf } from '../routes/acme-servers.ts'
 import { PROXY } from '../settings/proxy.ts'
 import { settingValue } from '../settings/setting.ts'
 import type { SwarmSpec } from '../spec.ts'
-import { directoryOf } from './acme-servers.ts'
 
 export interface AcmeChoice {
   readonly directory: string

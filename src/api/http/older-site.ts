@@ -1,7 +1,7 @@
 // What is left of a site for a proxy that knows only the first steps: that of an older worker, or Caddy 2.6. A route
 // goes without what only adorns it, and answers 503 if it would lose a guard or lead to another place.
 
-import { isGuard, type Step, UNAVAILABLE } from './route.ts'
+import { isGuard, type Step, UNAVAILABLE } from '../routes/route.ts'
 import type { Backend, Site, SiteRoute } from './site.ts'
 
 export function olderSite(site: Site): Site {

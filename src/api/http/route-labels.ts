@@ -1,16 +1,23 @@
 // Reads the routes in the service label io.swarmctl.http, and their options in the labels below it.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { fewHeaders } from '../routes/header-values.ts'
+import {
+  type Header,
+  type Route,
+  type RouteOptions,
+  routeUrl,
+  type ServiceRoutes,
+  UNAVAILABLE,
+} from '../routes/route.ts'
+import { type Address, wwwTwin } from '../routes/route-address.ts'
+import { orElse } from '../routes/route-values.ts'
 import { nameProblem } from '../settings/refusals.ts'
 import { HTTP_LABEL, ROUTE_HEADERS, ROUTES } from '../settings/routes.ts'
 import { isRouteOption, settingOf } from '../settings/table.ts'
 import type { Labels } from '../spec.ts'
 import { STACK_LABEL } from '../stack-plan.ts'
 import { accessSteps, type GivenOptions, withoutHsts } from './access-labels.ts'
-import { fewHeaders } from './header-values.ts'
-import { type Header, type Route, type RouteOptions, routeUrl, type ServiceRoutes, UNAVAILABLE } from './route.ts'
-import { type Address, wwwTwin } from './route-address.ts'
-import { orElse } from './route-values.ts'
 
 export const STICKY_COOKIE = 'swarmctl_task'
 

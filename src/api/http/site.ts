@@ -1,7 +1,7 @@
 // What the leader tells the nodes that run the HTTP proxy. Sites contain private keys, so workers keep them in memory.
 
+import type { Route, RouteOptions, Step, Trust } from '../routes/route.ts'
 import type { ProxySettings } from './proxy-settings.ts'
-import type { Route, RouteOptions, Step, Trust } from './route.ts'
 
 /** The worker's folder in the proxy's container, with the first configuration and the admin socket. */
 export const PROXY_FOLDER = '/run/swarmctl'
@@ -54,13 +54,4 @@ export interface SitesMessage {
   readonly thumbprint: string
   /** an older leader sends none */
   readonly settings?: ProxySettings
-}
-
-/** The state of a node's proxy, in the node's description. */
-export interface ProxyReport {
-  /** the thumbprint in the configuration that the proxy has loaded */
-  readonly Thumbprint: string
-  readonly Problem: string
-  /** false with Caddy 2.6; missing below feature level 8 */
-  readonly HasAllSteps?: boolean
 }

@@ -4,7 +4,6 @@ import type { RE2JS } from 're2js'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { Turns } from '../../lib/turns.ts'
-import type { Grep, LogOptions } from '../dispatcher.ts'
 import { LIMITS } from '../limits.ts'
 import { refusal } from '../validation/refusal.ts'
 import {
@@ -18,6 +17,7 @@ import {
   stampOfLine,
   unixTimeOfStamp,
 } from './log-frames.ts'
+import type { Grep, LogOptions } from './log-options.ts'
 
 const SLICE_MS = 10
 

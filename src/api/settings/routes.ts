@@ -2,7 +2,7 @@
 
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
 import { LEVELS } from '../feature-levels.ts'
-import { ACME_SERVER_NAMES, acmeOptionOf } from '../http/acme-servers.ts'
+import { ACME_SERVER_NAMES, acmeOptionOf } from '../routes/acme-servers.ts'
 import {
   headerNameOf,
   headerNamesOf,
@@ -12,9 +12,9 @@ import {
   realmOf,
   tokensOf,
   urlTemplateOf,
-} from '../http/header-values.ts'
-import type { Header } from '../http/route.ts'
-import { addressOf } from '../http/route-address.ts'
+} from '../routes/header-values.ts'
+import type { Header } from '../routes/route.ts'
+import { addressOf } from '../routes/route-address.ts'
 import {
   folderOf,
   hostOf,
@@ -26,7 +26,7 @@ import {
   rangesOf,
   switchOf,
   wordOf,
-} from '../http/route-values.ts'
+} from '../routes/route-values.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
 export const HTTP_LABEL = 'io.swarmctl.http'

@@ -3,8 +3,8 @@
 
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { wordOf } from '../../api/http/route-values.ts'
-import { type AuditedObject, type AuditLine, isRollback, OUTCOMES, shortPath } from '../../api/people/audit.ts'
+import { type AuditedObject, type AuditLine, isRollback, OUTCOMES, shortPath } from '../../api/audit.ts'
+import { wordOf } from '../../api/routes/route-values.ts'
 import { printable } from '../../lib/escape-units.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'

@@ -6,7 +6,7 @@ import {
   type MuteJson,
   SEVERITIES,
   type TestJson,
-} from '../../api/notify/channel-json.ts'
+} from '../../api/channel-json.ts'
 import { CHANNEL_TYPES } from '../../api/notify/records.ts'
 import { stackList } from '../../api/people/socket-role.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'

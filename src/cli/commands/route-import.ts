@@ -1,7 +1,7 @@
 // `swarmctl route import` prints the routes that the labels of a stack file become. It needs no cluster.
 
-import { routeFeatures, routeUrl } from '../../api/http/route.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
+import { routeFeatures, routeUrl } from '../../api/routes/route.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { guardGaps, type NamedRoute } from '../../traefik/guard-gaps.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'

@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { type AccessEntry, type AccessLogLine, statusRangesOf } from '../../api/http/access-log.ts'
-import { wordOf } from '../../api/http/route-values.ts'
+import { wordOf } from '../../api/routes/route-values.ts'
 import { escapeUnits, printable } from '../../lib/escape-units.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'

@@ -1,8 +1,8 @@
 // Writes this node's audit log as JSON lines: on a manager every committed record, and on any node the records that the cluster does not
 // have. The last committed line in the file tells where to continue, so a crash can neither repeat nor skip a record.
 
+import { type AuditLine, type IdentifiedRecord, lineOf } from '../../api/audit.ts'
 import type { Audit, Cluster } from '../../api/objects.ts'
-import { type AuditLine, type IdentifiedRecord, lineOf } from '../../api/people/audit.ts'
 import { type Clock, parseTime, type Timer } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { errorMessage } from '../../lib/errors.ts'

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import type { IdentifiedRecord } from '../../api/people/audit.ts'
+import type { IdentifiedRecord } from '../../api/audit.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { creationOf } from '../../manager/audit/audited-proposer.ts'
 import { FORWARD_PREFIX, type StateAccess } from '../api/access/state-access.ts'

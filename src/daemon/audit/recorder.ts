@@ -1,8 +1,8 @@
 // Takes the records that no transaction carries: refusals, failures, reads of keys, and requests for an engine. A manager commits them a
 // moment later, through the leader. A record that cannot be committed goes to this node's file, so that no request has to wait for a quorum.
 
+import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../api/audit.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
-import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../api/people/audit.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

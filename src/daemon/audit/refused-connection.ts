@@ -1,6 +1,6 @@
 // The record of a client that was turned away before its first request, because of its certificate.
 
-import { type AuditRecord, UNKNOWN_USER } from '../../api/people/audit.ts'
+import { type AuditRecord, UNKNOWN_USER } from '../../api/audit.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 

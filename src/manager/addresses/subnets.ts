@@ -11,9 +11,9 @@ import {
   OTHER_INGRESS_SUBNETS,
 } from '../../api/defaults.ts'
 import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
+import { VXLAN_IDS_OPTION } from '../../api/object-checks.ts'
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
-import { VXLAN_IDS_OPTION } from '../../api/validation/payload.ts'
 import { addressCount, type Cidr, formatAddress, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
 import { overlappingNetworks } from '../store/overlapping-networks.ts'

@@ -1,7 +1,7 @@
 // Describes stored objects and their changes for the audit log.
 
+import type { AuditedObject } from '../../api/audit.ts'
 import type { Release, Revision, Service, StoreObject, Task } from '../../api/objects.ts'
-import type { AuditedObject } from '../../api/people/audit.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { findOptional, nameOf } from '../store/lookup.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'

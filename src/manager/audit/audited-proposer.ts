@@ -1,15 +1,9 @@
 // Adds a record to each transaction of a request. The store applies both or neither, so a change has exactly one record, however often the
 // request is repeated and whichever leader commits it.
 
+import { type AuditedObject, type AuditRecord, type IdentifiedRecord, storedRecord, userName } from '../../api/audit.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Audit } from '../../api/objects.ts'
-import {
-  type AuditedObject,
-  type AuditRecord,
-  type IdentifiedRecord,
-  storedRecord,
-  userName,
-} from '../../api/people/audit.ts'
 import type { Caller } from '../../api/people/caller.ts'
 import type { Action } from '../../api/people/rights.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'

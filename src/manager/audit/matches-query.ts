@@ -1,6 +1,6 @@
 // Selects the records that `swarmctl audit` asks for.
 
-import type { AuditedObject, AuditRecord } from '../../api/people/audit.ts'
+import type { AuditedObject, AuditRecord } from '../../api/audit.ts'
 import { parseTime } from '../../lib/clock.ts'
 
 /** A record must match each field, and one value of each list that is not empty. */

@@ -1,8 +1,8 @@
 // The leader changes the services of a release after the request has ended, and perhaps not all of them. So each of these writes has a
 // record of its own, in the name of the user who asked for the release.
 
+import { storedRecord } from '../../api/audit.ts'
 import type { Release } from '../../api/objects.ts'
-import { storedRecord } from '../../api/people/audit.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { changedObjects } from './audited-objects.ts'

@@ -1,6 +1,7 @@
 // Decides whether a node may get an image from other nodes, and from which.
 
 import { powerfulLabel } from '../../api/container-labels.ts'
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { ImageRequest } from '../../api/dispatcher.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
@@ -9,7 +10,6 @@ import { nextImageOf } from '../../api/images/next-image.ts'
 import type { Node, Task, TaskStatus } from '../../api/objects.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { TASK_STATES } from '../../api/spec.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { imageHolders, isBorrowedOn } from './image-holders.ts'

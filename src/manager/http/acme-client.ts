@@ -3,8 +3,8 @@
 
 import { rootCertificates } from 'node:tls'
 import { type AcmeSettings, clusterDirectory } from '../../api/http/acme-settings.ts'
-import { orElse } from '../../api/http/route-values.ts'
 import type { Config, Secret } from '../../api/objects.ts'
+import { orElse } from '../../api/routes/route-values.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'

@@ -2,9 +2,9 @@
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/http-settings.ts'
-import { PROXY_SERVICE } from '../../api/http/route.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { Node, Service } from '../../api/objects.ts'
+import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'

@@ -1,10 +1,10 @@
 // Reads the secrets and configs that routes name: users, maintenance pages, external accounts and the user's own certificates.
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import type { PeerName, Route, Step, Trust } from '../../api/http/route.ts'
-import { orElse, usersOf } from '../../api/http/route-values.ts'
 import type { KeyPair } from '../../api/http/site.ts'
 import type { Config, Secret, Service } from '../../api/objects.ts'
+import type { PeerName, Route, Step, Trust } from '../../api/routes/route.ts'
+import { orElse, usersOf } from '../../api/routes/route-values.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL, VERSION_OF_LABEL } from '../../api/stack-plan.ts'
 import { compareText } from '../../lib/compare-text.ts'

@@ -1,9 +1,9 @@
 // Finds the servers that the proxy asks besides a route's own tasks: for forward auth, and for error pages. The proxy is
 // on no network of a service, so a service that it asks becomes a back end, like one with routes.
 
-import { type Peer, type PeerName, type PeerUrl, type Route, routeUrl } from '../../api/http/route.ts'
-import { orElse } from '../../api/http/route-values.ts'
 import type { Service } from '../../api/objects.ts'
+import { type Peer, type PeerName, type PeerUrl, type Route, routeUrl } from '../../api/routes/route.ts'
+import { orElse } from '../../api/routes/route-values.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'

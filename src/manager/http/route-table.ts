@@ -2,6 +2,8 @@
 // source, so they follow every update and rollback of a service.
 
 import type { AcmeChoice } from '../../api/http/acme-settings.ts'
+import { targetPorts } from '../../api/listening.ts'
+import type { Service } from '../../api/objects.ts'
 import {
   type Peer,
   type PeerName,
@@ -10,10 +12,8 @@ import {
   type Step,
   type Trust,
   UNAVAILABLE,
-} from '../../api/http/route.ts'
-import { orElse } from '../../api/http/route-values.ts'
-import { targetPorts } from '../../api/listening.ts'
-import type { Service } from '../../api/objects.ts'
+} from '../../api/routes/route.ts'
+import { orElse } from '../../api/routes/route-values.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { guardGaps } from '../../traefik/guard-gaps.ts'

@@ -2,9 +2,9 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
-import { isFallback, type Route, type ServiceRoutes } from '../../api/http/route.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { Service } from '../../api/objects.ts'
+import { isFallback, type Route, type ServiceRoutes } from '../../api/routes/route.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { traefikRoutes } from '../../traefik/traefik-labels.ts'

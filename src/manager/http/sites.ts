@@ -1,8 +1,8 @@
 // Derives what the proxies need from the route table.
 
 import { createHash } from 'node:crypto'
-import { type Route, routeUrl } from '../../api/http/route.ts'
 import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
+import { type Route, routeUrl } from '../../api/routes/route.ts'
 import type { StoreView } from '../store/types.ts'
 import { isServing } from '../tasks/serving.ts'
 import type { HostRoutes, RouteEntry } from './route-table.ts'

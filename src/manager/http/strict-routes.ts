@@ -1,7 +1,7 @@
 // Finds the routes from Traefik's labels that are exceptions from a guard. The proxy ignores the letter case of a path,
 // which must not widen an exception: Traefik gives /S/x to the guarded host, not to its public /s/.
 
-import { isGuard, keepsOut, type Route, type Step } from '../../api/http/route.ts'
+import { isGuard, keepsOut, type Route, type Step } from '../../api/routes/route.ts'
 import { groupBy } from '../../lib/group-by.ts'
 
 interface Guarded {

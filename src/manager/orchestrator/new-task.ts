@@ -2,7 +2,7 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
-import { hasSocketRole } from '../../api/people/socket-checks.ts'
+import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { awaitsAllocator, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'

@@ -1,7 +1,7 @@
 // Nodes that are out of memory. A task that reaches its own limit is a problem of its service only.
 
+import { MEMORY_KILL_NOTICE_MS } from '../../api/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
-import { MEMORY_KILL_NOTICE_MS } from '../../api/observe/node-troubles.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { isKilledByNode } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/clock.ts'

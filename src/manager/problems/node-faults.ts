@@ -2,9 +2,9 @@
 
 import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, FATAL_PROBLEMS } from '../../api/data-plane.ts'
 import { spaceLeftText } from '../../api/disk-pressure.ts'
-import { PROXY_SERVICE } from '../../api/http/route.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'

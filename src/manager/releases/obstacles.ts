@@ -1,10 +1,10 @@
 // Finds what a service that a release removes holds, and another service of that release needs.
 
-import { routeUrl } from '../../api/http/route.ts'
+import { writtenVolumes } from '../../api/data-mounts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
+import { routeUrl } from '../../api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
-import { writtenVolumes } from '../../api/volumes/mounts.ts'
 import { routeClaim, routeReader } from '../http/service-routes.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import { findOptional } from '../store/lookup.ts'

@@ -1,10 +1,10 @@
 // Decides whether a route of a service answered before a release and cannot connect now. The proxy connects where a task listens, so the
 // ports that workers report tell it without a request.
 
-import { type Route, routeUrl } from '../../api/http/route.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { LISTEN_MAX_MS, MOVED_AFTER_MS, portsText, targetPorts } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { type Route, routeUrl } from '../../api/routes/route.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { portOfRoute, routeTable } from '../http/route-table.ts'

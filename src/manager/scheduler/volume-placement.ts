@@ -1,7 +1,7 @@
 // All that the scheduler asks about volumes. The wiring hands it the answers, so it does not import volumes/.
 
+import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
-import type { DataMount, SlotSpec } from '../../api/volumes/mounts.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Filter } from '../placement/filters.ts'
 import type { Change, StoreView } from '../store/types.ts'

@@ -1,10 +1,10 @@
 // Warnings about `pre_start` steps that will not run, or not on all of the service's data.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import { PRE_START_LABEL, releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import { updateOf } from '../people/update-of.ts'
 import { replicas } from '../tasks/service-settings.ts'
 

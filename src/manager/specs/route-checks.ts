@@ -1,9 +1,9 @@
 // Checks the routes of a new or updated service against the store.
 
 import { httpSettings } from '../../api/http/http-settings.ts'
-import { routeUrl } from '../../api/http/route.ts'
-import { orElse } from '../../api/http/route-values.ts'
 import type { Service } from '../../api/objects.ts'
+import { routeUrl } from '../../api/routes/route.ts'
+import { orElse } from '../../api/routes/route-values.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'

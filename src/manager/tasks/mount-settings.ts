@@ -1,9 +1,9 @@
 // What the labels of the cluster, a service and its mounts say about the data of a slot.
 
+import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
 import type { Service, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'
-import type { DataMount, SlotSpec } from '../../api/volumes/mounts.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** An engine never changes the labels of a volume, so the mount's labels replace them. Otherwise a stack file could not change them. */

@@ -1,7 +1,7 @@
 // The order in which a task is replaced. A volume that allows only one writer overrules the service's start-first.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings, slotOf } from './mount-settings.ts'
 import { currentUpdateSettings } from './service-settings.ts'

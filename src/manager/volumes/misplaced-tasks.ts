@@ -1,8 +1,8 @@
 // Finds tasks that run on other data than they should: a writer whose claim has gone to another node, a replica on a borrowed volume whose
 // lender has left, and a reader that started before its writer.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersOfSlot, passes } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'

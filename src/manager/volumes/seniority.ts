@@ -1,8 +1,8 @@
 // The order in which the slots of a service have come to their data. A service that is scaled down keeps its oldest data, and one that is scaled
 // up returns to it.
 
+import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
-import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,8 +1,8 @@
 // Decides which data a new task must find under a name. The scheduler sends the task there, or lets it wait.
 
+import type { DataMount } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
-import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'

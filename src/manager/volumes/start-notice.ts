@@ -1,8 +1,8 @@
 // What a task shows if it starts on other data than the newest of its slot. The first words count most, because `service ps` shows only 30
 // characters.
 
+import type { DataMount } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
-import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { unheardNodes } from './history.ts'

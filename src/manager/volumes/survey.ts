@@ -1,9 +1,9 @@
 // Compares the records of a node with what the node has, and returns the changes that mend the records. The node is right: a survey only
 // indexes, and line-step.ts decides what follows. Pure.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import { type FoundVolume, type Inventory, keptName } from '../../api/volumes/orders.ts'
 import { stampsMatch, type VolumeRecord } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'

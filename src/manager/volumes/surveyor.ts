@@ -1,10 +1,10 @@
 // Asks nodes for their volumes and mends the records: when a node connects, when a task with a volume starts or ends, and from time to time.
 
 import { setMaxListeners } from 'node:events'
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'

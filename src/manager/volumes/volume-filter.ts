@@ -1,10 +1,10 @@
 // A task goes only to a node that has the data that it must find (volumes/slot-data.ts), and waits while that data is out of reach, in doubt,
 // or still being written by a task that stops. A slot without data goes anywhere.
 
+import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import { inItsSlot } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
-import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { type Filter, filtersOfSlot, passes } from '../placement/filters.ts'
 import type { VolumeFilter } from '../scheduler/volume-placement.ts'

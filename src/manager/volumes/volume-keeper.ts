@@ -2,9 +2,9 @@
 // Steps that need nodes take long, so they run as jobs beside the loop, one for each group of volumes. The keys are ids of volumes.
 
 import { setMaxListeners } from 'node:events'
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 import { sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { Scope, untilAborted } from '../../lib/scope.ts'

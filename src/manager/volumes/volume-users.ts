@@ -1,10 +1,10 @@
 // Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
 
+import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
-import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
 import type { VolumeCopy, VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'

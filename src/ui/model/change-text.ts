@@ -1,6 +1,6 @@
 // What a record of the audit log says about one service.
 
-import { type AuditRecord, isRollback, shortPath } from '../../api/people/audit.ts'
+import { type AuditRecord, isRollback, shortPath } from '../../api/audit.ts'
 
 export interface ChangeText {
   readonly action: string

@@ -2,8 +2,8 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import type { AuditLine } from '../../api/audit.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
-import type { AuditLine } from '../../api/people/audit.ts'
 import { sleep } from '../../lib/clock.ts'
 import { shellText } from '../../lib/shell-text.ts'
 import { clock } from '../client/clock.ts'

@@ -2,9 +2,9 @@
 
 import { commandHooks } from '../../api/hooks/task-hooks.ts'
 import { type Task, taskName } from '../../api/objects.ts'
-import { hasSocketRole, isSocketMount } from '../../api/people/socket-checks.ts'
 import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/publish-addresses.ts'
 import { SECRET_VARIABLES_LABEL } from '../../api/secret-variables.ts'
+import { hasSocketRole, isSocketMount } from '../../api/socket-checks.ts'
 import type {
   ContainerSpec,
   Driver,

@@ -1,6 +1,7 @@
 // Reads the logs of a task's container as log frames (see multiplexed.ts): one message with its timestamp in each.
 
-import { DETAILS_FRAME, type LogOptions } from '../../api/dispatcher.ts'
+import { DETAILS_FRAME } from '../../api/dispatcher.ts'
+import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { engineAnswer } from '../engine-answer.ts'
 import type { EngineClient } from './engine-client.ts'

@@ -1,12 +1,13 @@
 // Runs tasks as containers of a real Docker Engine (API 1.41 and later). One event stream reports all changes; nothing is polled.
 
-import type { ImageRequest, LogOptions } from '../../api/dispatcher.ts'
+import type { ImageRequest } from '../../api/dispatcher.ts'
 import { stepLogin } from '../../api/hooks/step-login.ts'
 import { type HookPhase, replicaSteps, taskHookLabel } from '../../api/hooks/task-hooks.ts'
 import type { NextImage, WantedImage } from '../../api/images/next-image.ts'
+import type { LogOptions } from '../../api/logs/log-options.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
-import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
+import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'

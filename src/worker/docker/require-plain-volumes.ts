@@ -1,8 +1,8 @@
 // The engine mounts an existing volume with the options that it was created with, whatever the mount says.
 
+import { storageOf } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { ContainerSpec, Labels } from '../../api/spec.ts'
-import { storageOf } from '../../api/volumes/mounts.ts'
 import { taskFailed } from '../executor.ts'
 import { type EngineClient, isEngineError } from './engine-client.ts'
 

@@ -1,8 +1,8 @@
 // Reads any number of kept logs as one, sorted by time. It unpacks the blocks of all logs in the order of their first lines, so only one
 // block of each task that ran at that time is in memory.
 
-import type { LogOptions } from '../../api/dispatcher.ts'
 import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp } from '../../api/logs/log-frames.ts'
+import type { LogOptions } from '../../api/logs/log-options.ts'
 import { compileGrep, type LogSearch, type Pattern } from '../../api/logs/log-search.ts'
 import type { Block, KeptLog } from './log-file.ts'
 import type { LogShelf } from './log-shelf.ts'

@@ -1,8 +1,9 @@
 // The logs that a node sends to the leader: of one task, from its container or else from the shelf, and of all kept tasks that a query selects.
 
-import { DETAILS_FRAME, type LogOptions } from '../../api/dispatcher.ts'
+import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { KEPT_LIMITS, KEPT_STREAM, type KeptQuery, selectLogs } from '../../api/logs/kept-logs.ts'
 import { type Frame, joinFrames, withoutDetails } from '../../api/logs/log-frames.ts'
+import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { LogSearch } from '../../api/logs/log-search.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { isEngineError } from '../docker/engine-client.ts'

@@ -1,7 +1,7 @@
 // Asks for a password. Caddy checks bcrypt hashes itself, and asks the worker about others.
 
-import type { Step } from '../../api/http/route.ts'
 import { PROXY_FOLDER } from '../../api/http/site.ts'
+import type { Step } from '../../api/routes/route.ts'
 import { UNPOOLED } from './caddy-forward.ts'
 import { literal, removeFromRequest, setInRequest } from './caddy-headers.ts'
 import type { CaddyRoute } from './caddy-routes.ts'

@@ -3,9 +3,9 @@
 // the two readings disagree, the request must not get the weaker guards.
 
 import { isDeepStrictEqual } from 'node:util'
-import { quoted } from '../../api/http/go-regex.ts'
-import { type Condition, isGuard, keepsOut } from '../../api/http/route.ts'
 import type { SiteRoute } from '../../api/http/site.ts'
+import { quoted } from '../../api/routes/go-regex.ts'
+import { type Condition, isGuard, keepsOut } from '../../api/routes/route.ts'
 import { answer, type CaddyRoute } from './caddy-routes.ts'
 
 type Reading = 'traefik' | 'application'

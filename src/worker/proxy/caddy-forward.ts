@@ -1,8 +1,8 @@
 // How Caddy passes a request to a task, and when it tries another one.
 
 import { BACKEND_SUFFIX } from '../../api/http/backend-address.ts'
-import { type Peer, type Trust, UNAVAILABLE } from '../../api/http/route.ts'
 import type { Backend } from '../../api/http/site.ts'
+import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
 import { COMPRESSION } from './caddy-compression.ts'
 import { ONLY_CLIENT } from './caddy-front.ts'
 import type { HeaderChanges } from './caddy-headers.ts'

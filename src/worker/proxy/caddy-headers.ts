@@ -1,8 +1,8 @@
 // The headers that labels ask for, and CORS.
 
-import { quoted } from '../../api/http/go-regex.ts'
-import type { Header, Step } from '../../api/http/route.ts'
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
+import { quoted } from '../../api/routes/go-regex.ts'
+import type { Header, Step } from '../../api/routes/route.ts'
 import { withoutClientHeaders } from './caddy-forwarded-headers.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 

@@ -1,6 +1,6 @@
 // Changes the path of a request by regular expressions.
 
-import type { Step } from '../../api/http/route.ts'
+import type { Step } from '../../api/routes/route.ts'
 import { literal, setInRequest } from './caddy-headers.ts'
 import { type CaddyRoute, whenMatches } from './caddy-routes.ts'
 

@@ -1,7 +1,7 @@
 // The steps in which Caddy asks another server: forward auth, and error pages.
 
-import { quoted } from '../../api/http/go-regex.ts'
-import type { Peer, Step } from '../../api/http/route.ts'
+import { quoted } from '../../api/routes/go-regex.ts'
+import type { Peer, Step } from '../../api/routes/route.ts'
 import { forwardToPeer } from './caddy-forward.ts'
 import { ONLY_CLIENT, SCHEME } from './caddy-front.ts'
 import { removeFromRequest, setInRequest } from './caddy-headers.ts'

@@ -1,6 +1,6 @@
 // What Caddy does with a request before it forwards it.
 
-import type { Step } from '../../api/http/route.ts'
+import type { Step } from '../../api/routes/route.ts'
 import { basicAuthRoutes } from './caddy-basic-auth.ts'
 import { SCHEME } from './caddy-front.ts'
 import { cookieRoutes, corsRoutes, headerRoutes } from './caddy-headers.ts'

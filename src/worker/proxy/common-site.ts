@@ -1,8 +1,8 @@
 // A site with one route of each common kind. Every proxy loads their chains, so that the first real route of such a
 // kind needs no reload. The values do not matter.
 
-import { type Step, UNAVAILABLE } from '../../api/http/route.ts'
 import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
+import { type Step, UNAVAILABLE } from '../../api/routes/route.ts'
 
 const PLAIN: Backend = { serviceId: 'service', service: 'name', port: 80 }
 const H2C: Backend = { ...PLAIN, protocol: 'h2c' }

@@ -1,7 +1,7 @@
 // Decides from the counts of this node's proxy which routes keep answering with 5xx. A few errors, and a short outage, are no news.
 
 import { LIMITS } from '../../api/limits.ts'
-import type { FailingRoute } from '../../api/observe/node-troubles.ts'
+import type { FailingRoute } from '../../api/node-troubles.ts'
 import { formatTime } from '../../lib/clock.ts'
 
 /** The requests of a route so far. */

@@ -2,8 +2,8 @@
 // name becomes a site that has only the certificate.
 
 import { X509Certificate } from 'node:crypto'
-import { hostOf, orElse } from '../../api/http/route-values.ts'
 import type { KeyPair, Site } from '../../api/http/site.ts'
+import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { compareText } from '../../lib/compare-text.ts'
 
 /** The table holds a copy for each name. Public CAs put at most this many into a certificate. */

@@ -2,7 +2,8 @@
 // during their update. Without the leader or the worker, a proxy keeps its last configuration.
 
 import { DEFAULT_PROXY_SETTINGS, hasFront } from '../../api/http/proxy-settings.ts'
-import type { ProxyReport, Site, SitesMessage } from '../../api/http/site.ts'
+import type { Site, SitesMessage } from '../../api/http/site.ts'
+import type { ProxyReport } from '../../api/spec.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

@@ -3,7 +3,7 @@
 
 import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
-import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/observe/node-troubles.ts'
+import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/node-troubles.ts'
 import type { TaskCause } from '../../api/observe/task-cause.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'

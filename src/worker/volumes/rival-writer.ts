@@ -1,8 +1,8 @@
 // One writer at a time: a container does not start while another one on this node is still stopping and writes to the same volume. Managers
 // cannot hold this rule alone, because they give up the tasks of a node that they have lost, and the node may return with them running.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
 
 export interface RunningTask {
   /** undefined for a container whose assignment this node has lost, so that its mounts are unknown */

@@ -1,9 +1,9 @@
 // `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
 // leader carries out. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
+import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
-import { writtenVolumes } from '../../../api/volumes/mounts.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'

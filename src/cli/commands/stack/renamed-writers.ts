@@ -1,8 +1,8 @@
 // Without --prune, a service that was renamed in its file runs on under its old name, and both write to its volumes.
 
+import { writtenVolumes } from '../../../api/data-mounts.ts'
 import { isStepJobName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { writtenVolumes } from '../../../api/volumes/mounts.ts'
 
 export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
   const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))

@@ -1,8 +1,8 @@
 // `swarmctl stats` shows what the tasks of the cluster use, now or over the last hours.
 
-import { wordOf } from '../../../api/http/route-values.ts'
 import { USAGE_GROUPS, type UsageGroup, type UsageJson, type UsageRowJson } from '../../../api/observe/usage.ts'
 import { usageSinceMs } from '../../../api/observe/usage-report.ts'
+import { wordOf } from '../../../api/routes/route-values.ts'
 import { printable } from '../../../lib/escape-units.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'

@@ -132,7 +132,7 @@ async function restore(context: Context, flags: Flags): Promise<void> {
   if (other) throw new CliError(`--${other} does not go with --from-backup: the backup says it`)
   const { archive, manifest, objects } = await openBackup(context, flags, flags.text('from-backup'))
   const stored = objects.find((object) => object.kind === 'cluster')?.spec ?? {}
-  const { clusterSettingProblem } = await import('../../../api/validation/labels.ts')
+  const { clusterSettingProblem } = await import('../../../api/label-checks.ts')
   const problem = clusterSettingProblem(changedSwarmSpec(stored, flags, undefined).Labels, stored.Labels ?? {})
   if (problem !== undefined) throw new CliError(problem)
   const awaitNodesMs = Math.floor((flags.duration('await-nodes') ?? DEFAULT_AWAIT_NS) / 1e6)

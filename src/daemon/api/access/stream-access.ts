@@ -1,8 +1,9 @@
 // Streams from other nodes: logs, usage, and tunnels to their APIs.
 
 import type { Duplex } from 'node:stream'
-import type { KeptLogsRequest, LogOptions, ManagerAddress } from '../../../api/dispatcher.ts'
+import type { KeptLogsRequest, ManagerAddress } from '../../../api/dispatcher.ts'
 import type { AccessQuery } from '../../../api/http/access-log.ts'
+import type { LogOptions } from '../../../api/logs/log-options.ts'
 import type { Task } from '../../../api/objects.ts'
 import type { UsageQuery } from '../../../api/observe/usage-report.ts'
 

@@ -10,8 +10,8 @@ import {
   statusRangesOf,
 } from '../../../api/http/access-log.ts'
 import { proxySettings } from '../../../api/http/proxy-settings.ts'
-import { hostOf, numberOf, orElse } from '../../../api/http/route-values.ts'
 import type { Task } from '../../../api/objects.ts'
+import { hostOf, numberOf, orElse } from '../../../api/routes/route-values.ts'
 import { PROXY } from '../../../api/settings/proxy.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseTime } from '../../../lib/clock.ts'

@@ -1,7 +1,7 @@
 // `GET /swarmd/audit` sends the audit log as JSON lines, oldest first. `POST` takes the records of a follower.
 
+import { type AuditRecord, type IdentifiedRecord, lineOf, OUTCOMES } from '../../../api/audit.ts'
 import type { Audit } from '../../../api/objects.ts'
-import { type AuditRecord, type IdentifiedRecord, lineOf, OUTCOMES } from '../../../api/people/audit.ts'
 import { list, object, text } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { sleep } from '../../../lib/clock.ts'

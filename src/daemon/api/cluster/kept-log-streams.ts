@@ -1,9 +1,9 @@
 // Asks every node for the logs that it keeps of tasks which the store has forgotten: one stream for each node, however many tasks there were.
 
-import type { LogOptions } from '../../../api/dispatcher.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { KEPT_STREAM, type KeptQuery, type LogOrigin, type LogSubject } from '../../../api/logs/kept-logs.ts'
 import { type Frame, framesOf } from '../../../api/logs/log-frames.ts'
+import type { LogOptions } from '../../../api/logs/log-options.ts'
 import type { Node, Task } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { errorMessage } from '../../../lib/errors.ts'

@@ -1,10 +1,10 @@
 // Turns the lines that nodes send into those that one client gets: with the timestamps and details that it asked for, and without what it
 // must not see.
 
-import type { LogOptions } from '../../../api/dispatcher.ts'
 import type { LogOrigin } from '../../../api/logs/kept-logs.ts'
 import { encodeFrame, type Frame, framesOf, lineStyler, STREAM, timeOfLine } from '../../../api/logs/log-frames.ts'
 import { KEPT_DETAILS } from '../../../api/logs/log-headers.ts'
+import type { LogOptions } from '../../../api/logs/log-options.ts'
 import type { Task } from '../../../api/objects.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { SecretMask } from '../../../lib/secret-mask.ts'

@@ -1,9 +1,9 @@
 // GET /services/{id}/logs and /tasks/{id}/logs: one stream with the logs of all matching tasks, sorted by time. The leader answers, because workers are
 // connected to the leader.
 
-import type { LogOptions } from '../../../api/dispatcher.ts'
 import { encodeFrame, STREAM } from '../../../api/logs/log-frames.ts'
 import { GREP_HEADER, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
+import type { LogOptions } from '../../../api/logs/log-options.ts'
 import { compileGrep, LogSearch } from '../../../api/logs/log-search.ts'
 import { type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'

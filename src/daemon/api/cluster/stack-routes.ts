@@ -2,9 +2,9 @@
 // `POST /swarmd/plan`: the same for objects of any stack.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
+import { wantedStackDecoder } from '../../../api/stack-decoder.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
-import { wantedStackDecoder } from '../../../api/validation/stack-decoder.ts'
 import { withRelease } from '../../../manager/control/stacks/release-plan.ts'
 import { planStackDeployment } from '../../../manager/control/stacks/stack-plan.ts'
 import { judgePlan } from '../../../manager/people/judge-plan.ts'

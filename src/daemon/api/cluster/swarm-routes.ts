@@ -1,14 +1,14 @@
 // /swarm: this node's membership, and the cluster's settings. retirement-routes.ts has /swarm/leave.
 
 import { DEFAULT_ADDRESS_POOL, swarmSpecWithDefaults } from '../../../api/defaults.ts'
+import { validateInit, validateJoin } from '../../../api/object-checks.ts'
 import { initDecoder, joinDecoder, swarmSpecDecoder, unlockDecoder } from '../../../api/validation/object-decoders.ts'
-import { validateInit, validateJoin } from '../../../api/validation/payload.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
-import { validateSwarmSpec } from '../../../api/validation/swarm-spec.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { showUnlockKey } from '../../../manager/ca/unlock-key.ts'
 import { requireCluster, updateCluster } from '../../../manager/control/cluster/cluster.ts'
 import { encodeSwarm } from '../../../manager/render/render.ts'
+import { validateSwarmSpec } from '../../../manager/specs/swarm-spec.ts'
 import { remoteAddress } from '../../addresses.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
 import type { MembershipAccess } from '../access/membership-access.ts'

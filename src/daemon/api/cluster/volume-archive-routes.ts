@@ -1,12 +1,12 @@
 // A volume as a tar stream, for `volume backup` and `volume restore`. A manager finds the volume's node and passes the request on to
 // `/swarmd/node-volumes` there.
 
+import { isVolumeName } from '../../../api/data-mounts.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { count, type Decoder, decodeBody, labels, object, text } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseLineage } from '../../../api/volumes/lineage.ts'
-import { isVolumeName } from '../../../api/volumes/mounts.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { findVolume, matchingVolumes, requireVolumeRecords } from '../../../manager/control/volumes/volumes.ts'
 import { find } from '../../../manager/store/lookup.ts'

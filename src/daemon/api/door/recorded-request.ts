@@ -1,6 +1,6 @@
 // Decides which requests the audit log records, and which of their words it may keep.
 
-import type { AuditedObject } from '../../../api/people/audit.ts'
+import type { AuditedObject } from '../../../api/audit.ts'
 import { isRecord } from '../../../api/spec-equality.ts'
 import type { Arrival } from './arrival.ts'
 import type { NamedRequest } from './request-table.ts'

@@ -1,8 +1,8 @@
 // The audit records of one request. Each transaction carries its own record. A request without one is recorded when it ends, if it was
 // refused, may have changed something, has handed out keys or data, or has used another's rights.
 
+import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
 import { httpStatus } from '../../../api/error-status.ts'
-import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/people/audit.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Random } from '../../../lib/random.ts'

@@ -1,8 +1,8 @@
 // Creates, mutes, tests and removes notification channels.
 
+import { type ChannelSpecJson, settingsFromJson } from '../../../api/channel-json.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import { type ChannelSpecJson, settingsFromJson } from '../../../api/notify/channel-json.ts'
 import type { Channel } from '../../../api/objects.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/clock.ts'

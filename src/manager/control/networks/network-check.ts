@@ -10,8 +10,8 @@ import type {
   ProbeRequest,
   ProbeResult,
 } from '../../../api/network-check.ts'
+import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../api/object-checks.ts'
 import type { Network, Node, Task } from '../../../api/objects.ts'
-import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../api/validation/payload.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { find, nameOf } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'

@@ -2,10 +2,10 @@
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { isNodeLocal } from '../../../api/node-local-network.ts'
+import { validateNetworkSpec } from '../../../api/object-checks.ts'
 import type { Network } from '../../../api/objects.ts'
 import { labelWarnings } from '../../../api/settings/warnings.ts'
 import type { NetworkSpec } from '../../../api/spec.ts'
-import { validateNetworkSpec } from '../../../api/validation/payload.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { formatCidr, parseCidr } from '../../../lib/cidr.ts'
 import { formatTime, parseTime } from '../../../lib/clock.ts'

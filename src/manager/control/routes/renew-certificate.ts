@@ -1,6 +1,6 @@
 // `swarmctl route renew`: makes the certificate of a host due. The leader's loops then replace it.
 
-import { hostOf, orElse } from '../../../api/http/route-values.ts'
+import { hostOf, orElse } from '../../../api/routes/route-values.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { orderPlan } from '../../http/order-plan.ts'

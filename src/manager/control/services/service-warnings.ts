@@ -1,13 +1,13 @@
 // Warnings about valid service specs that may not do what the user expects.
 
 import { powerfulLabel } from '../../../api/container-labels.ts'
+import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
-import { type DataMount, dataMounts } from '../../../api/volumes/mounts.ts'
 import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'
 import { replicas, updateSettings } from '../../tasks/service-settings.ts'
 

@@ -1,13 +1,13 @@
 // Refuses the `pre_start` steps of a release that could not run, or not on the service's data.
 
+import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../../api/hooks/step-container.ts'
 import type { Service } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
-import { triedContainerSpec } from '../../../api/validation/tried-templates.ts'
 import { WRITERS_LABEL } from '../../../api/volumes/labels.ts'
-import { type DataMount, dataMounts } from '../../../api/volumes/mounts.ts'
+import { triedContainerSpec } from '../../specs/tried-templates.ts'
 import type { StoreView } from '../../store/types.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'

@@ -2,9 +2,10 @@
 
 import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../../api/container-labels.ts'
+import { serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
 import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
-import { socketRoleProblem } from '../../../api/people/socket-checks.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
+import { socketRoleProblem } from '../../../api/socket-checks.ts'
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
 import {
   ANY_STACK,
@@ -14,7 +15,6 @@ import {
   VERSION_OF_LABEL,
   type WantedStack,
 } from '../../../api/stack-plan.ts'
-import { serviceLabelProblem, volumeLabelProblem } from '../../../api/validation/labels.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import {
   type CurrentNetwork,

@@ -1,9 +1,9 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
+import { userName } from '../../../api/audit.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
-import { userName } from '../../../api/people/audit.ts'
 import type { Caller } from '../../../api/people/caller.ts'
 import { ADMIN } from '../../../api/people/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'

@@ -1,8 +1,8 @@
 // What looks like a slip in `stack allow`. None of it is refused, because an admin may prepare a stack or a move.
 
-import { portsOverlap } from '../../../api/people/exceptions.ts'
 import type { Exceptions } from '../../../api/people/records.ts'
 import { routeTable } from '../../http/route-table.ts'
+import { portsOverlap } from '../../people/exceptions.ts'
 import { stackIn } from '../../people/rules/stack-names.ts'
 import type { StoreView } from '../../store/types.ts'
 

@@ -1,10 +1,10 @@
 // An import tells the cluster on which node the data of a slot lies, before the slot has a task and perhaps before the node has joined.
 
+import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
-import { isVolumeName } from '../../../api/volumes/mounts.ts'
 import { formatTime } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'

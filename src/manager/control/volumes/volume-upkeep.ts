@@ -1,11 +1,11 @@
 // Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume rm` and `prune`. Data is deleted
 // only if a node has just shown that it has every write of it, or if the user has named it.
 
+import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import type { VolumePruneJson } from '../../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import { contains, covers, type Lineage } from '../../../api/volumes/lineage.ts'
-import { dataMounts } from '../../../api/volumes/mounts.ts'
 import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../../api/volumes/orders.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Links } from '../../links/links.ts'

@@ -1,11 +1,11 @@
 // Requests about volumes that need only the store: finding and showing volumes, and asking for moves and copies.
 
+import { dataMounts } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
-import { dataMounts } from '../../../api/volumes/mounts.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { wholeView } from '../../people/scoped-view.ts'
 import { find, findOptional } from '../../store/lookup.ts'

@@ -1,6 +1,6 @@
 // The part of the history in `swarmctl why` that comes from the audit log: who has changed the service or the node.
 
-import { type AuditRecord, isRollback, shortPath } from '../../../api/people/audit.ts'
+import { type AuditRecord, isRollback, shortPath } from '../../../api/audit.ts'
 import type { WhyEventJson } from '../../../api/why.ts'
 import { printable } from '../../../lib/escape-units.ts'
 import { compareRecords } from '../../audit/surplus.ts'

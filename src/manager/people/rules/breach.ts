@@ -1,11 +1,11 @@
 // The rules that keep a deployer in his stack, and the refusal that names one. docs/reference/roles.md lists them.
 
-import { NO_EXCEPTIONS } from '../../../api/people/exceptions.ts'
 import type { Exceptions } from '../../../api/people/records.ts'
 import type { Annotations } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { StoreView } from '../../store/types.ts'
+import { NO_EXCEPTIONS } from '../exceptions.ts'
 
 /**
  * What follows if an admin has put a breach of the rule into a service. `locks`: the service's programs reach beyond the stack, so a

@@ -1,8 +1,8 @@
 // What a deployer may mount: memory, plain volumes of his stack, and the folders that an admin has allowed.
 
-import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../../../api/people/exceptions.ts'
 import type { Driver, Labels, MountSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
 import type { Breach, Scope } from './breach.ts'
 import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
 import { settingBreaches } from './label-rules.ts'

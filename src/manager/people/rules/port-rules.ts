@@ -1,9 +1,9 @@
 // A published port opens a port of the nodes, so each needs an exception, and none may be shared with another stack.
 
-import { allowsPorts } from '../../../api/people/exceptions.ts'
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
+import { allowsPorts } from '../exceptions.ts'
 import type { Breach, Scope } from './breach.ts'
 import { stackIn } from './stack-names.ts'
 

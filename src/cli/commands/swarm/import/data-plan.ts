@@ -1,11 +1,11 @@
 // Decides how the services of an import file get back to their data. swarmd is told which slot has which volume, and
 // lets the task wait for it. Other clusters get constraints. Each service for which neither works is named.
 
+import type { DataMount } from '../../../../api/data-mounts.ts'
 import { dependenciesOf } from '../../../../api/depends-on.ts'
 import type { Labels, NodeSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { VolumeClaimJson, VolumeJson } from '../../../../api/volumes/json.ts'
 import { BINDS_LABEL, labelledToStay, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
-import type { DataMount } from '../../../../api/volumes/mounts.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'

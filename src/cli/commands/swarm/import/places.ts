@@ -1,8 +1,8 @@
 // The places of an import file: the node that has the data of each slot. Volumes stay on their machines when a Swarm is
 // taken over, so the new cluster has to start each slot where the old one left its data.
 
+import { type DataMount, dataMounts } from '../../../../api/data-mounts.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import { type DataMount, dataMounts } from '../../../../api/volumes/mounts.ts'
 
 /** Host names by slot. */
 export type SlotPlaces = ReadonlyMap<number, string>

@@ -8,7 +8,7 @@ import type {
   ServiceJson,
   SwarmJson,
 } from '../../../../api/docker-json.ts'
-import { PROXY_SERVICE } from '../../../../api/http/route.ts'
+import { PROXY_SERVICE } from '../../../../api/routes/route.ts'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { WantedNetwork } from '../../../../api/stack-plan.ts'
 import { groupBy } from '../../../../lib/group-by.ts'

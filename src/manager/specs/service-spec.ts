@@ -1,13 +1,13 @@
 // Swarm's limits for a service's spec, with Swarm's error texts. Checks that need the store are elsewhere: names and
 // ports that are in use, and secrets that must exist.
 
-import { socketRoleProblem } from '../people/socket-checks.ts'
-import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../spec.ts'
-import { parseConstraint } from './constraint.ts'
-import { isImageReference } from './image-reference.ts'
-import { serviceLabelProblem, volumeLabelProblem } from './labels.ts'
-import { validateDnsName } from './names.ts'
-import { invalidArgument, managerRefusal, refusal } from './refusal.ts'
+import { serviceLabelProblem, volumeLabelProblem } from '../../api/label-checks.ts'
+import { socketRoleProblem } from '../../api/socket-checks.ts'
+import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
+import { parseConstraint } from '../../api/validation/constraint.ts'
+import { isImageReference } from '../../api/validation/image-reference.ts'
+import { validateDnsName } from '../../api/validation/names.ts'
+import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { type Trial, triedContainerSpec } from './tried-templates.ts'
 
 const LEAST_NANO_CPUS = 1_000_000

@@ -1,13 +1,13 @@
 // Limits for secrets, configs, networks, and the requests to create or join a cluster, with Swarm's error texts.
 
-import { containsAddress, containsCidr, overlaps, parseAddress, parseCidr } from '../../lib/cidr.ts'
-import { quote } from '../../lib/go-text/fmt.ts'
-import { DEFAULT_SUBNET_SIZE } from '../defaults.ts'
-import { LIMITS } from '../limits.ts'
-import type { ConfigSpec, IpamConfig, NetworkSpec, SecretSpec } from '../spec.ts'
-import { validateDnsName, validateFileName } from './names.ts'
-import { invalidArgument, managerRefusal, refusal } from './refusal.ts'
-import { checkCount, validateLabelSize } from './sizes.ts'
+import { containsAddress, containsCidr, overlaps, parseAddress, parseCidr } from '../lib/cidr.ts'
+import { quote } from '../lib/go-text/fmt.ts'
+import { DEFAULT_SUBNET_SIZE } from './defaults.ts'
+import { LIMITS } from './limits.ts'
+import type { ConfigSpec, IpamConfig, NetworkSpec, SecretSpec } from './spec.ts'
+import { validateDnsName, validateFileName } from './validation/names.ts'
+import { invalidArgument, managerRefusal, refusal } from './validation/refusal.ts'
+import { checkCount, validateLabelSize } from './validation/sizes.ts'
 
 export const MAX_SECRET_BYTES = 500 * 1024
 export const MAX_CONFIG_BYTES = 1000 * 1024

@@ -1,9 +1,9 @@
 // The exceptions of a stack: how each kind is written, and what it allows.
 
+import { LIMITS } from '../../api/limits.ts'
+import type { Exceptions } from '../../api/people/records.ts'
+import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { hostOf, orElse } from '../http/route-values.ts'
-import { LIMITS } from '../limits.ts'
-import type { Exceptions } from './records.ts'
 
 export const NO_EXCEPTIONS: Exceptions = { networks: [], hosts: [], ports: [], folders: [], secrets: [], configs: [] }
 export const READ_ONLY_SUFFIX = ':ro'

@@ -1,13 +1,13 @@
 // Channels in the API: `/swarmd/channels`. A client can write the address, but never read it.
 
-import { formatTime } from '../../lib/clock.ts'
-import { LIMITS } from '../limits.ts'
-import type { Channel } from '../objects.ts'
-import type { Severity } from '../observe/problems.ts'
-import { stacksProblem } from '../people/user-json.ts'
-import { type Decoder, object, text, texts, uint32 } from '../validation/decode.ts'
-import { refusal } from '../validation/refusal.ts'
-import { CHANNEL_TYPES, type ChannelSettings, type ChannelType, isMuted } from './records.ts'
+import { formatTime } from '../lib/clock.ts'
+import { LIMITS } from './limits.ts'
+import { CHANNEL_TYPES, type ChannelSettings, type ChannelType, isMuted } from './notify/records.ts'
+import type { Channel } from './objects.ts'
+import type { Severity } from './observe/problems.ts'
+import { stacksProblem } from './people/user-json.ts'
+import { type Decoder, object, text, texts, uint32 } from './validation/decode.ts'
+import { refusal } from './validation/refusal.ts'
 
 /** The body of `create`. */
 export interface ChannelSpecJson {

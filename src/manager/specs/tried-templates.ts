@@ -1,13 +1,13 @@
 // Expands the templates of a service's spec once for an example task. If that fails, it would fail for every task of
 // the service. So the API refuses the service, before an update stops a running task.
 
+import { LIMITS } from '../../api/limits.ts'
+import type { ContainerSpec, ServiceSpec } from '../../api/spec.ts'
+import { expandContainerSpec, expandText, type TemplateContext } from '../../api/task-template.ts'
+import { hostnameProblem } from '../../api/validation/names.ts'
+import { invalidArgument } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { TemplateBudget } from '../../lib/go-text/template/template-budget.ts'
-import { LIMITS } from '../limits.ts'
-import type { ContainerSpec, ServiceSpec } from '../spec.ts'
-import { expandContainerSpec, expandText, type TemplateContext } from '../task-template.ts'
-import { hostnameProblem } from './names.ts'
-import { invalidArgument } from './refusal.ts'
 
 const AN_ID = '0'.repeat(25)
 

@@ -2,11 +2,22 @@
 
 import { printable } from '../../lib/escape-units.ts'
 import { LIMITS } from '../limits.ts'
-import type { DeployRequest, ReleasedPayload, ReleasedService, RollbackRequest } from '../releases/json.ts'
-import { always, type Decoder, flag, list, malformed, object, pointer, taskCount, text, texts } from './decode.ts'
-import { configSpecDecoder, networkCreateDecoder, secretSpecDecoder } from './object-decoders.ts'
-import { serviceSpecDecoder } from './service-decoder.ts'
-import { checkCount } from './sizes.ts'
+import {
+  always,
+  type Decoder,
+  flag,
+  list,
+  malformed,
+  object,
+  pointer,
+  taskCount,
+  text,
+  texts,
+} from '../validation/decode.ts'
+import { configSpecDecoder, networkCreateDecoder, secretSpecDecoder } from '../validation/object-decoders.ts'
+import { serviceSpecDecoder } from '../validation/service-decoder.ts'
+import { checkCount } from '../validation/sizes.ts'
+import type { DeployRequest, ReleasedPayload, ReleasedService, RollbackRequest } from './json.ts'
 
 /** Pipelines pass the message of a commit, so its lines become one. */
 const message: Decoder<string> = (value, path) => {

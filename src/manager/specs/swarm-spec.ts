@@ -1,10 +1,10 @@
 // Checks the cluster's spec, with Swarm's error texts.
 
-import { MINIMUM_CERTIFICATE_EXPIRY_NS } from '../defaults.ts'
-import type { SwarmSpec } from '../spec.ts'
-import { clusterSettingProblem } from './labels.ts'
-import { invalidArgument, refusal } from './refusal.ts'
-import { validateLabelSize } from './sizes.ts'
+import { MINIMUM_CERTIFICATE_EXPIRY_NS } from '../../api/defaults.ts'
+import { clusterSettingProblem } from '../../api/label-checks.ts'
+import type { SwarmSpec } from '../../api/spec.ts'
+import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
+import { validateLabelSize } from '../../api/validation/sizes.ts'
 
 /** @param spec the cluster's settings, with defaults for absent values */
 export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {

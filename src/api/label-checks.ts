@@ -1,12 +1,12 @@
 // Checks the labels of the cluster and of services: each one against the table of settings, and then those that depend on each other.
 
-import { labelRoutes } from '../http/route-labels.ts'
-import { CLUSTER } from '../settings/cluster.ts'
-import { labelsProblem, withoutStoredUnknown } from '../settings/refusals.ts'
-import { settingValue } from '../settings/setting.ts'
-import { settingsIn } from '../settings/table.ts'
-import type { Labels, ServiceSpec } from '../spec.ts'
-import { COPIES_LABEL, copySettings, VOLUMES_LABEL } from '../volumes/labels.ts'
+import { labelRoutes } from './http/route-labels.ts'
+import { CLUSTER } from './settings/cluster.ts'
+import { labelsProblem, withoutStoredUnknown } from './settings/refusals.ts'
+import { settingValue } from './settings/setting.ts'
+import { settingsIn } from './settings/table.ts'
+import type { Labels, ServiceSpec } from './spec.ts'
+import { COPIES_LABEL, copySettings, VOLUMES_LABEL } from './volumes/labels.ts'
 
 /**
  * The error in the first invalid or unknown setting among the cluster's labels; undefined if all settings are valid.

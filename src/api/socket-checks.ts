@@ -1,10 +1,10 @@
 // Which tasks get a socket with a role, and what would lead them past it. A task without a role is an admin, so every doubt is a refusal.
 
 import { posix } from 'node:path'
-import { suggestions } from '../../lib/suggest.ts'
-import { nameAfterPrefix } from '../settings/meant-setting.ts'
-import type { Labels, MountSpec, ServiceSpec } from '../spec.ts'
-import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from './socket-role.ts'
+import { suggestions } from '../lib/suggest.ts'
+import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from './people/socket-role.ts'
+import { nameAfterPrefix } from './settings/meant-setting.ts'
+import type { Labels, MountSpec, ServiceSpec } from './spec.ts'
 
 const LABELS = [SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL]
 const NAMES = LABELS.map((label) => label.replace('io.swarmctl.', ''))

@@ -1,10 +1,10 @@
 // Finds the mounts of a slot that keep data on a node.
 
-import { TemplateError } from '../../lib/go-text/template/template-error.ts'
-import type { StandsFor } from '../hooks/step-job.ts'
-import type { Driver, Labels, MountSpec, ServiceSpec, TaskSpec } from '../spec.ts'
-import { expandText } from '../task-template.ts'
-import type { VolumeStorage } from './record.ts'
+import { TemplateError } from '../lib/go-text/template/template-error.ts'
+import type { StandsFor } from './hooks/step-job.ts'
+import type { Driver, Labels, MountSpec, ServiceSpec, TaskSpec } from './spec.ts'
+import { expandText } from './task-template.ts'
+import type { VolumeStorage } from './volumes/record.ts'
 
 /** A task, or what a task of this slot would have. */
 export interface SlotSpec {

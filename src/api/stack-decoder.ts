@@ -1,8 +1,8 @@
 // Decodes requests to plan a stack.
 
-import type { WantedNetwork, WantedPayload, WantedService, WantedStack } from '../stack-plan.ts'
-import { always, flag, labels, list, object, text } from './decode.ts'
-import { configReference, driver, secretReference, serviceSpecDecoder } from './service-decoder.ts'
+import type { WantedNetwork, WantedPayload, WantedService, WantedStack } from './stack-plan.ts'
+import { always, flag, labels, list, object, text } from './validation/decode.ts'
+import { configReference, driver, secretReference, serviceSpecDecoder } from './validation/service-decoder.ts'
 
 const network = object<WantedNetwork>({
   Name: always(text, ''),
