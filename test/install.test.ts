@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../lab/layout.ts'
 import { must } from '../lab/run.ts'
-import { groups, topCommands } from '../src/cli/line/registry.ts'
+import { groups, topCommands } from '../src/cli/registry.ts'
 
 t.setTimeout(300_000)
 const folder = mkdtempSync(join(tmpdir(), 'install-'))

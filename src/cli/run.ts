@@ -6,19 +6,19 @@ import { errorCode } from '../lib/errors.ts'
 import { shortMessage } from '../lib/short-message.ts'
 import { suggestionList, suggestions } from '../lib/suggest.ts'
 import { VERSION } from '../lib/version.ts'
+import type { Command, Context } from './command.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'
 import { ApiClient, compareVersions } from './docker/client.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
+import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './help.ts'
 import { CliError } from './line/cli-error.ts'
-import type { Command, Context } from './line/command.ts'
 import type { Environment } from './line/flag.ts'
 import type { Flags } from './line/flags.ts'
 import { globalFlags } from './line/global-flags.ts'
-import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './line/help.ts'
 import { Interruption } from './line/interruption.ts'
 import { FlagError, type Parsed, parse } from './line/parse.ts'
 import { PROGRAM } from './line/program.ts'
-import { groups, topCommands } from './line/registry.ts'
+import { groups, topCommands } from './registry.ts'
 
 export interface Streams {
   readonly stdin: Context['stdin']
@@ -70,7 +70,7 @@ async function execute(
   if (first === 'help') return await help(rest, streams)
   if (first === '__manual') return void streams.stdout.write(await manual())
   if (first === '__complete') {
-    const { complete } = await import('./line/complete.ts')
+    const { complete } = await import('./complete.ts')
     const contextOf = (flags: Flags) => makeContext(PROGRAM, flags, environment, streams, interruption)
     return void streams.stdout.write(await complete(rest, contextOf))
   }

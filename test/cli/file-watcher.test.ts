@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { realpathSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
 import t, { type Test } from 'tap'
-import { FileWatcher } from '../../src/cli/watch/file-watcher.ts'
+import { FileWatcher } from '../../src/cli/commands/stack/watch/file-watcher.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 
 function watching(t: Test, files: Parameters<Test['testdir']>[0], maxFiles = 100_000) {

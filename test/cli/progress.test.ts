@@ -3,8 +3,8 @@
 import t from 'tap'
 import { progressTracker } from '../../src/api/convergence/progress.ts'
 import type { ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
+import type { Context } from '../../src/cli/command.ts'
 import { waitForService } from '../../src/cli/commands/service/wait.ts'
-import type { Context } from '../../src/cli/line/command.ts'
 import { ProgressDisplay } from '../../src/cli/output/progress-display.ts'
 
 const ESCAPE = '\x1b'

@@ -8,11 +8,11 @@ import { createSpec } from '../../src/cli/commands/service/create-spec.ts'
 import { createFlags, updateCommandFlags } from '../../src/cli/commands/service/flags.ts'
 import { resolveImage } from '../../src/cli/commands/service/image-digest.ts'
 import { ingressPorts } from '../../src/cli/commands/service/listing.ts'
-import { parsePublications } from '../../src/cli/commands/service/ports.ts'
 import { prettyService } from '../../src/cli/commands/service/pretty.ts'
 import { Resolved } from '../../src/cli/commands/service/resolve.ts'
 import { updateSpec } from '../../src/cli/commands/service/update-spec.ts'
 import { parse } from '../../src/cli/line/parse.ts'
+import { parsePublications } from '../../src/cli/ports.ts'
 import { swarmctl } from './compose-run.ts'
 
 const resolved = new Resolved({

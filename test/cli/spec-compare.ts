@@ -1,10 +1,10 @@
 // Gives equal texts for equivalent service specs: fields like in Go's structs, and sorted lists if docker sends them in random order.
 
 import type { PortConfig, ServiceSpec } from '../../src/api/spec.ts'
-import { portKey } from '../../src/cli/commands/service/ports.ts'
 import { layoutJson } from '../../src/cli/output/format/json.ts'
 import { encode } from '../../src/cli/output/shapes/shape.ts'
 import { serviceSpecShape } from '../../src/cli/output/shapes/swarm.ts'
+import { portKey } from '../../src/cli/ports.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 
 const byText = (a: unknown, b: unknown) => compareText(JSON.stringify(a), JSON.stringify(b))

@@ -21,7 +21,7 @@ import {
 import { serviceSpecDecoder } from '../../src/api/validation/service-decoder.ts'
 import type { Flag } from '../../src/cli/line/flag.ts'
 import { globalFlags } from '../../src/cli/line/global-flags.ts'
-import { groups, topCommands } from '../../src/cli/line/registry.ts'
+import { groups, topCommands } from '../../src/cli/registry.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { NODE_FILTERS } from '../../src/manager/control/cluster/nodes.ts'
 import { NETWORK_FILTERS, PRUNE_FILTERS } from '../../src/manager/control/networks/networks.ts'

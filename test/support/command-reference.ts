@@ -1,11 +1,11 @@
 // Writes docs/reference/commands.md from the definitions of the commands, which `--help` and completion read too.
 
 import { execFileSync } from 'node:child_process'
-import type { Command } from '../../src/cli/line/command.ts'
+import type { Command } from '../../src/cli/command.ts'
+import { usageLine } from '../../src/cli/help.ts'
 import type { Flag } from '../../src/cli/line/flag.ts'
 import { globalFlags } from '../../src/cli/line/global-flags.ts'
-import { usageLine } from '../../src/cli/line/help.ts'
-import { groups, topCommands } from '../../src/cli/line/registry.ts'
+import { groups, topCommands } from '../../src/cli/registry.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 
 /** A group, or a command that is in none. */

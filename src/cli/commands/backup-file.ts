@@ -5,11 +5,11 @@ import { type Backup, readBackup } from '../../api/backup/backup-archive.ts'
 import { openAgeFile } from '../../lib/age-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/read-file.ts'
+import type { Context } from '../command.ts'
+import { hiddenLine } from '../hidden-line.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 import type { Flag } from '../line/flag.ts'
 import { type Flags, textType } from '../line/flags.ts'
-import { hiddenLine } from '../line/hidden-line.ts'
 import { linesOf, readText } from '../line/text-file.ts'
 
 /** Larger files are refused. No backup is this large: its content has at most 512 MiB, and encryption adds little. */

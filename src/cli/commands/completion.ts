@@ -1,8 +1,8 @@
 // `swarmctl completion SHELL` prints a script for that shell. The script gets the candidates from
-// `swarmctl __complete WORD…` (line/complete.ts).
+// `swarmctl __complete WORD…` (complete.ts).
 
+import type { Command } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command } from '../line/command.ts'
 import { PROGRAM } from '../line/program.ts'
 
 // bash also splits words at `=` and `:`. In `--role=ma` it replaces only the last piece, `ma` ($2), but `__complete`

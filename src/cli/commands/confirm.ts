@@ -1,7 +1,7 @@
 // Asks the user to confirm a change.
 
 import { createInterface } from 'node:readline'
-import type { Context } from '../line/command.ts'
+import type { Context } from '../command.ts'
 
 /** Returns true if the user answers "y". The end of the input counts as "no". */
 export async function confirm({ stdin, stdout }: Context, question: string): Promise<boolean> {

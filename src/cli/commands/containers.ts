@@ -2,8 +2,8 @@
 
 import { formatTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import type { Command, Context } from '../command.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../docker/cluster-view.ts'
-import type { Command, Context } from '../line/command.ts'
 import { type Flags, filterFlag, formatFlag, intType, quietFlag, switchType } from '../line/flags.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { ellipsis } from '../output/table.ts'

@@ -8,9 +8,9 @@ import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin, readStdinWithin } from '../../lib/read-file.ts'
 import { readTar } from '../../lib/read-tar.ts'
+import type { Command, Context } from '../command.ts'
 import { contextFile, contextTlsFolder } from '../docker/context-store.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
 
 const TLS_FILES = /^tls\/docker\/(ca|cert|key)\.pem$/

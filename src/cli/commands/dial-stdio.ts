@@ -3,8 +3,8 @@
 
 import { finished } from 'node:stream/promises'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 
 async function dialStdio(context: Context): Promise<void> {
   const connection = await context.dial()

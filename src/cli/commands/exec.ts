@@ -3,10 +3,10 @@
 import { spawnSync } from 'node:child_process'
 import type { Duplex, Readable } from 'node:stream'
 import { sleep } from '../../lib/clock.ts'
+import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import { environmentType, type Flags, switchType, textType } from '../line/flags.ts'
 import { frames, STDERR } from '../output/frames.ts'
 

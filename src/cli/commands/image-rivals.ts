@@ -5,11 +5,11 @@ import type { ServiceJson } from '../../api/docker-json.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { sleep } from '../../lib/clock.ts'
+import type { Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { displayImage, parseReference, withDefaultTag } from '../docker/reference.ts'
 import { registryAuth } from '../docker/registry-auth.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 
 interface LocalImage {
   readonly Id: string

@@ -2,9 +2,9 @@
 
 import { createInterface } from 'node:readline'
 import type { PushLine } from '../../api/images/json.ts'
-import { bytesSize } from '../../lib/go-text/units.ts'
+import type { Command, Context } from '../command.ts'
+import { pushText } from '../images/send-image.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import { type Flags, listType, quietFlag } from '../line/flags.ts'
 import { rivalWarnings } from './image-rivals.ts'
 
@@ -25,12 +25,6 @@ async function push(context: Context, flags: Flags, operands: readonly string[])
     for (const warning of await rivalWarnings(context, client, name)) context.stderr.write(`WARNING: ${warning}\n`)
   }
   if (failed.length > 0) throw new CliError(failed.join('\n'))
-}
-
-export function pushText({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine): string {
-  if (State === 'present') return 'already there'
-  const layers = `${Layers} of ${Total} ${Total === 1 ? 'layer' : 'layers'}`
-  return State === 'sending' ? `sending ${layers}` : `loaded (${layers}, ${bytesSize(Bytes)})`
 }
 
 export const imageCommands: readonly Command[] = [

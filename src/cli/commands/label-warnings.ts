@@ -1,7 +1,7 @@
 // Warns about mistyped settings where Docker's API has no field for warnings: on nodes, secrets, configs and the cluster.
 
 import type { Scope } from '../../api/settings/setting.ts'
-import type { Context } from '../line/command.ts'
+import type { Context } from '../command.ts'
 
 /** @param given the values of a label flag: `NAME=VALUE` or `NAME` */
 export async function warnAboutLabels(context: Context, scope: Scope, given: readonly string[]): Promise<void> {

@@ -1,8 +1,8 @@
 // `swarmctl network connect`, `disconnect` and `prune`.
 
 import { parseCsvRecord } from '../../lib/go-text/csv.ts'
+import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import { type Flags, filterType, intType, listType, switchType, textsType, textType } from '../line/flags.ts'
 import { confirm } from './confirm.ts'
 

@@ -3,8 +3,8 @@
 import type { NetworkCheckJson, NetworkProbeJson } from '../../api/network-check.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { someOf } from '../../lib/some-of.ts'
+import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
 import { renderListing, row } from '../output/listing.ts'
 

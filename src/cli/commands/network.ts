@@ -6,9 +6,9 @@ import { compareText } from '../../lib/compare-text.ts'
 import { parseCsvRecord } from '../../lib/go-text/csv.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
+import type { Command, Context } from '../command.ts'
 import { compareVersions, DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import {
   type Flags,
   filterFlag,

@@ -3,7 +3,7 @@
 import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { InfoJson, NodeJson } from '../../api/docker-json.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
-import type { Command, Context } from '../line/command.ts'
+import type { Command, Context } from '../command.ts'
 import { type Flags, filterFlag, formatFlag, quietFlag } from '../line/flags.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { capitalize } from '../output/table.ts'

@@ -5,10 +5,10 @@ import type { NodeSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
+import type { Command, Context } from '../command.ts'
 import { NameResolver } from '../docker/names.ts'
 import { reference } from '../docker/node-names.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import {
   type Flags,
   filterFlag,

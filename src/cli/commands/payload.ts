@@ -8,8 +8,8 @@ import type { GoStruct } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { jsonItems } from '../../lib/json-items.ts'
 import { readFileStart, readStreamStart } from '../../lib/read-file.ts'
+import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import {
   type Flags,
   filterFlag,

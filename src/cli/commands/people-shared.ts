@@ -4,9 +4,9 @@ import type { NodeJson } from '../../api/docker-json.ts'
 import type { AccessState, RightsJson } from '../../api/people/user-json.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import type { Context } from '../command.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 
 /** For a column. The two words are no valid names of stacks. */
 export function stacksText({ AllStacks, Stacks }: RightsJson): string {

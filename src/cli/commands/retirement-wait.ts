@@ -4,9 +4,9 @@
 import { type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
 import { sleep } from '../../lib/clock.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
+import type { Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 
 const POLL_MS = 1_000
 

@@ -3,9 +3,9 @@
 import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
 import { sleep } from '../../lib/clock.ts'
 import { STANDSTILL_MS, standstillText } from '../../lib/standstill.ts'
+import type { Command, Context } from '../command.ts'
 import { PatientReader } from '../docker/patient-reader.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
 
 const POLL_MS = 500

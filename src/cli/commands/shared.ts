@@ -1,9 +1,9 @@
 // Functions that several groups of commands share.
 
+import type { Context } from '../command.ts'
 import { SilenceError } from '../docker/connection-error.ts'
 import type { RequestOptions } from '../docker/daemon-link.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
 
 /**

@@ -3,8 +3,8 @@
 import { formatTime } from '../../lib/clock.ts'
 import { syncOutput, writeInPlace } from '../../lib/durable-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import type { Command, Context } from '../command.ts'
 import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import { type Flags, textType } from '../line/flags.ts'
 
 async function run(context: Context, flags: Flags): Promise<void> {

@@ -10,9 +10,9 @@ import {
   type UserSpecJson,
   type WhoamiJson,
 } from '../../api/people/user-json.ts'
+import type { Command, Context } from '../command.ts'
 import type { RequestOptions } from '../docker/daemon-link.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Command, Context } from '../line/command.ts'
 import type { Flag } from '../line/flag.ts'
 import { type Flags, formatFlag, inspectFormatFlag, listType, quietFlag, switchType, textType } from '../line/flags.ts'
 import { inspect } from '../output/inspect.ts'

@@ -1,8 +1,8 @@
 // The error of a command that has waited for services in vain, with what their failed tasks have to say.
 
 import type { TaskJson } from '../../api/docker-json.ts'
+import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 import { type FailedTask, lastFailed, lastLines, MOST_TASKS } from './last-lines.ts'
 
 export interface AwaitedService {

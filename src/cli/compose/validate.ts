@@ -5,7 +5,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../lib/go-text/units.ts'
 import { didYouMean } from '../../lib/suggest.ts'
-import { countPorts } from '../commands/service/ports.ts'
+import { countPorts } from '../ports.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
 import {
   acceptsType,

@@ -8,7 +8,8 @@ import { decodeLogin } from '../../api/registry-login.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
+import type { Environment } from '../line/flag.ts'
+import type { DockerConfig } from './docker-config.ts'
 import { parseReference } from './reference.ts'
 import { jsonOf, type RegistryAccess, RegistryReader } from './registry-reader.ts'
 
@@ -34,7 +35,7 @@ const TRUST_FILES = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/c
 
 /** This machine's network and certificates. @param registryAuth an X-Registry-Auth header, or '' */
 export function localAccess(
-  { config, environment }: Pick<Context, 'config' | 'environment'>,
+  { config, environment }: { readonly config: DockerConfig; readonly environment: Environment },
   registryAuth: string,
 ): RegistryAccess {
   return {

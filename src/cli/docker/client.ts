@@ -182,3 +182,13 @@ export function compareVersions(a: string, b: string): number {
   }
   return 0
 }
+
+/** Turns the error for an object that does not exist (404) into undefined. */
+export async function orUndefined<T>(answer: Promise<T>): Promise<T | undefined> {
+  try {
+    return await answer
+  } catch (error) {
+    if (error instanceof DaemonError && error.status === 404) return undefined
+    throw error
+  }
+}

@@ -1,14 +1,19 @@
 // Finds the user's login for the registry of an image, in the docker CLI's order: DOCKER_AUTH_CONFIG, a credential helper, config.json.
 
+import type { Writable } from 'node:stream'
 import { encodeLogin, type RegistryLogin, registryHost } from '../../api/registry-login.ts'
 import { registryOfImage } from '../../api/validation/image-reference.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import type { Context } from '../line/command.ts'
+import type { Environment } from '../line/flag.ts'
 import { askHelper, defaultHelper } from './credential-helper.ts'
 import { type DockerConfig, userAndPassword } from './docker-config.ts'
 import { firstJsonValue, JsonFields } from './go-json.ts'
 
-type Settings = Pick<Context, 'config' | 'environment' | 'stderr'>
+interface Settings {
+  readonly config: DockerConfig
+  readonly environment: Environment
+  readonly stderr: Writable
+}
 
 /** The name under which `docker login` stores Docker Hub. */
 const DOCKER_HUB = 'https://index.docker.io/v1/'

@@ -2,10 +2,10 @@
 
 import { builtRepository } from '../../api/images/built-image.ts'
 import type { WantedService } from '../../api/stack-plan.ts'
+import type { Context } from '../command.ts'
 import type { ComposeModel, ServiceModel } from '../compose/model.ts'
 import { scopedName } from '../compose/names.ts'
 import type { ApiClient } from '../docker/client.ts'
-import type { Context } from '../line/command.ts'
 import { type BuiltService, buildService, openBuildSite, recipeOf, withBuiltImage } from './build-service.ts'
 import { sendImage } from './send-image.ts'
 

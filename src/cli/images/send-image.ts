@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type ImageOffer, LAYERS_MISSING_STATUS, type OfferAnswer, type PushLine } from '../../api/images/json.ts'
-import { pushText } from '../commands/image.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
 import { DaemonError } from '../docker/client.ts'
 import { type BuildSite, type BuiltService, type BuiltVariant, imagesPath } from './build-service.ts'
 import { mustDocker } from './builder.ts'
@@ -61,4 +61,10 @@ async function upload(
       throw error
     })
   })
+}
+
+export function pushText({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine): string {
+  if (State === 'present') return 'already there'
+  const layers = `${Layers} of ${Total} ${Total === 1 ? 'layer' : 'layers'}`
+  return State === 'sending' ? `sending ${layers}` : `loaded (${layers}, ${bytesSize(Bytes)})`
 }

@@ -2,8 +2,8 @@
 // the others are still printed.
 
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
+import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
 import { layoutJson } from './format/json.ts'
 import { type CompiledFormat, compileFormat } from './format/render.ts'
 import { decodeStruct, encode, fromJson, type StructShape } from './shapes/shape.ts'

@@ -10,8 +10,8 @@ import { useCluster } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
 import { haveSpecsChanged, lossOf, subjectOf } from '../model/act-subject.ts'
 import { FieldChanges } from '../parts/field-changes.tsx'
+import { ReleaseChanges } from '../parts/release-changes.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
-import { ReleaseChanges } from '../stack/release-changes.tsx'
 import type { PlainAct } from './act-texts.ts'
 
 export interface Preview {

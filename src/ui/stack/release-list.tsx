@@ -9,7 +9,7 @@ import { shortName } from '../model/picture.ts'
 import { summaryOf } from '../model/release-text.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
-import { ReleaseChanges } from './release-changes.tsx'
+import { ReleaseChanges } from '../parts/release-changes.tsx'
 
 const TONES: Readonly<Record<ReleaseJson['State'], Tone>> = {
   running: 'busy',

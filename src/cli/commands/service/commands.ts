@@ -4,10 +4,10 @@ import type { NetworkJson, ServiceJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { cut, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
+import type { Command, Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Command, Context } from '../../line/command.ts'
 import {
   type Flags,
   filterFlag,

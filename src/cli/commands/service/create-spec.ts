@@ -15,8 +15,8 @@ import { cut, parseFloat64 } from '../../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
+import { parseAllPublications, portsOf, publishLabels } from '../../ports.ts'
 import { parseMount } from './mount.ts'
-import { parseAllPublications, portsOf, publishLabels } from './ports.ts'
 import type { Resolved } from './resolve.ts'
 import {
   effectiveCapabilities,

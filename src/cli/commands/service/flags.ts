@@ -16,8 +16,8 @@ import {
   textType,
   uintType,
 } from '../../line/flags.ts'
+import { countPorts } from '../../ports.ts'
 import { parseMount } from './mount.ts'
-import { countPorts } from './ports.ts'
 import {
   checkGenericResource,
   normalizeDnsSearch,

@@ -11,12 +11,12 @@ import { LIMITS } from '../../../api/limits.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
+import type { Context } from '../../command.ts'
 import type { Distribution } from '../../docker/ask-registry.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { withDefaultTag, withDigest } from '../../docker/reference.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
 
 export interface ImageOptions {
   /** Whether to ask the registry for the digest. The engine sends the request; for a deployer, swarmctl does. */

@@ -5,11 +5,11 @@ import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addres
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
+import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { displayImage } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Command, Context } from '../../line/command.ts'
 import { type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'
 

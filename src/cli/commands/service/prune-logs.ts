@@ -2,9 +2,9 @@
 
 import type { DeletedLogsJson } from '../../../api/logs/kept-logs.ts'
 import { countText } from '../../../lib/count-text.ts'
+import type { Command, Context } from '../../command.ts'
 import { DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Command, Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 

@@ -8,7 +8,7 @@ import type { PortConfig } from '../../../api/spec.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { someOf } from '../../../lib/some-of.ts'
 import type { Flags } from '../../line/flags.ts'
-import { parsePorts, targetKey } from './ports.ts'
+import { parsePorts, targetKey } from '../../ports.ts'
 import { normalizeIp } from './values.ts'
 
 /** One way to compare a flag's value with an item. Returns true if they match. */

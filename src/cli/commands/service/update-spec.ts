@@ -19,9 +19,9 @@ import { cut } from '../../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
+import { type Publication, parseAllPublications, portKey, portsOf, publishLabels } from '../../ports.ts'
 import { changedRestartPolicy, changedUpdateConfig, logDriverSpec, mergeUlimits, swapSettings } from './create-spec.ts'
 import { parseMount } from './mount.ts'
-import { type Publication, parseAllPublications, portKey, portsOf, publishLabels } from './ports.ts'
 import {
   byAddress,
   byConstraint,

@@ -2,11 +2,11 @@
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import type { WantedService } from '../../../api/stack-plan.ts'
+import type { Context } from '../../command.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import type { BuiltStack } from '../../images/build-stack.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { type Flags, switchType } from '../../line/flags.ts'
 import { readCompose } from './compose-input.ts'

@@ -3,8 +3,8 @@
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { compareText } from '../../../lib/compare-text.ts'
+import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import type { Context } from '../../line/command.ts'
 import { CreatedObjects, isRefusal, naming } from './created-objects.ts'
 import type { DesiredStack } from './desired-stack.ts'
 import {
@@ -14,7 +14,8 @@ import {
   serviceLine,
   warnOfService,
 } from './planned-services.ts'
-import { type Removal, removeEach, tryToRemove } from './remove.ts'
+import type { Removal } from './remove-objects.ts'
+import { removeEach, tryToRemove } from './remove-objects.ts'
 import type { Deployed } from './service-wait.ts'
 import { plannedFilters } from './stack-objects.ts'
 

@@ -1,7 +1,7 @@
 // The commands of `swarmctl stack`.
 
+import type { Command } from '../../command.ts'
 import { writeConfig } from '../../compose/write-config.ts'
-import type { Command } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { filterFlag, formatFlag, quietFlag, switchType, textType } from '../../line/flags.ts'
 import { openFlags } from '../backup-file.ts'

@@ -4,12 +4,13 @@ import type { SecretSpec } from '../../../api/spec.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { payloadLabels } from '../../../planner/plan-stack.ts'
+import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { ConnectionError } from '../../docker/connection-error.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
 import type { DesiredStack } from './desired-stack.ts'
-import { type Removal, tryToRemove } from './remove.ts'
+import type { Removal } from './remove-objects.ts'
+import { tryToRemove } from './remove-objects.ts'
 
 const UNUSED_ATTEMPTS = 50
 const UNUSED_POLL_MS = 200

@@ -2,7 +2,7 @@
 
 import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/people/exceptions-json.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
-import type { Command, Context } from '../../line/command.ts'
+import type { Command, Context } from '../../command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { type Flags, formatFlag, listType } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'

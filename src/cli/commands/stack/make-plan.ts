@@ -5,10 +5,10 @@
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
 import { type CurrentPayload, planStack } from '../../../planner/plan-stack.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, orUndefined } from '../../docker/client.ts'
 import { displayImage, withDefaultTag } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { orUndefined, plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'
+import { plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'
 
 /**
  * @param stack a stack's name, or ANY_STACK for the objects that `wanted` names

@@ -4,11 +4,11 @@ import type { SecretJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { withKept, withReferences } from '../../../planner/plan-stack.ts'
+import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
 import { authOf, type DesiredStack } from './desired-stack.ts'
-import type { Removal } from './remove.ts'
+import type { Removal } from './remove-objects.ts'
 
 export interface PlannedService {
   readonly action: PlannedAction

@@ -6,14 +6,16 @@ import { drainTimeMs } from '../../../api/service-labels.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { Standstill, standstillText } from '../../../lib/standstill.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { StackReleases } from './release/stack-releases.ts'
+import type { Removal } from './remove-objects.ts'
+import { removeEach, report, tryToRemove } from './remove-objects.ts'
 import {
   checkStackName,
   plannedFilters,
@@ -42,12 +44,6 @@ export async function removeStacks(context: Context, flags: Flags, stacks: reado
     }
   }
   if (errors.length > 0) throw new CliError(errors.join('\n'))
-}
-
-export interface Removal {
-  readonly kind: 'service' | 'secret' | 'config' | 'network'
-  readonly id: string
-  readonly name: string
 }
 
 /** Removes all objects of the stack and prints errors. @returns false if an object could not be removed */
@@ -117,19 +113,6 @@ async function removeServices(context: Context, client: ApiClient, services: rea
   return await removeEach(context, client, sorted)
 }
 
-/** Removes the objects and prints errors. @returns false if an object could not be removed */
-export async function removeEach(context: Context, client: ApiClient, objects: readonly Removal[]): Promise<boolean> {
-  let isComplete = true
-  for (const object of objects) {
-    context.stdout.write(`Removing ${object.kind} ${object.name}\n`)
-    const error = await tryToRemove(client, object)
-    if (error === undefined) continue
-    report(context, object, error)
-    isComplete = false
-  }
-  return isComplete
-}
-
 /**
  * Errors are printed only if `isFinal`, because the first attempt may fail while stopping tasks still use a network.
  * @returns the networks that could not be removed
@@ -148,20 +131,6 @@ async function removeNetworks(
     if (error !== undefined && isFinal) report(context, network, error)
   }
   return held
-}
-
-const report = (context: Context, { kind, id }: Removal, error: string) =>
-  void context.stderr.write(`Failed to remove ${kind} ${id}: ${error}\n`)
-
-/** @returns the daemon's error, or undefined if the object is removed or did not exist */
-export async function tryToRemove(client: ApiClient, { kind, id }: Removal): Promise<string | undefined> {
-  try {
-    await client.text('DELETE', `/${kind}s/${encodeURIComponent(id)}`)
-    return undefined
-  } catch (error) {
-    if (!(error instanceof DaemonError)) throw error
-    return error.status === 404 ? undefined : error.message
-  }
 }
 
 /** A task stops within this time, plus its service's stop grace period and drain time, unless its node or engine hangs. */

@@ -3,7 +3,7 @@
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, STACK_LABEL } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Filters } from '../../line/flags.ts'
 
@@ -38,13 +38,3 @@ export const stackSecrets = (client: ApiClient, stack: string) =>
 
 export const stackConfigs = (client: ApiClient, stack: string) =>
   client.json<SecretJson[]>('GET', '/configs', { filters: stackFilters(stack) })
-
-/** Turns the error for an object that does not exist (404) into undefined. */
-export async function orUndefined<T>(answer: Promise<T>): Promise<T | undefined> {
-  try {
-    return await answer
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return undefined
-    throw error
-  }
-}

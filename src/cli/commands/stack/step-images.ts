@@ -4,10 +4,10 @@ import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
+import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
-import type { Context } from '../../line/command.ts'
 import { type ImageOptions, resolveImage } from '../service/image-digest.ts'
 
 interface StepImageOptions extends Omit<ImageOptions, 'query' | 'registryAuth'> {

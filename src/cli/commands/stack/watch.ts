@@ -1,6 +1,6 @@
-// `swarmctl stack watch`. Its code in src/cli/watch/ is loaded only when it runs.
+// `swarmctl stack watch`. Its code in src/cli/commands/stack/watch/ is loaded only when it runs.
 
-import type { Command } from '../../line/command.ts'
+import type { Command } from '../../command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { quietFlag, switchType } from '../../line/flags.ts'
 import { composeFlags } from './compose-input.ts'
@@ -23,6 +23,6 @@ export function watchCommand(deployFlags: readonly Flag[]): Command {
     ],
     operands: { min: 1, max: undefined },
     completeOperand: 'stack',
-    run: async (...given) => (await import('../../watch/watch-stack.ts')).watchStack(...given),
+    run: async (...given) => (await import('./watch/watch-stack.ts')).watchStack(...given),
   }
 }

@@ -1,8 +1,8 @@
 // `swarmctl status` shows what is wrong now and what to do about it. It exits with 1 if anything is wrong.
 
 import type { StatusJson } from '../../../api/observe/problems.ts'
+import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Command, Context } from '../../line/command.ts'
 import { type Flags, formatFlag, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { formatAnswer } from '../../output/format-answer.ts'

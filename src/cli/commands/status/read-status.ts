@@ -2,12 +2,12 @@
 
 import type { StatusJson } from '../../../api/observe/problems.ts'
 import { printable } from '../../../lib/escape-units.ts'
+import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { readAll } from '../../docker/daemon-link.ts'
 import { isDockerEngine } from '../../docker/engine-swarm.ts'
 import { isUnknownRoute } from '../../docker/unknown-route.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 /** A manager answers sooner, even without a leader. */

@@ -1,9 +1,10 @@
 // The commands of `swarmctl swarm`.
 
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
+import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { hiddenLine } from '../../hidden-line.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Command, Context } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import {
   type Flags,
@@ -15,7 +16,6 @@ import {
   uint32Type,
   uintType,
 } from '../../line/flags.ts'
-import { hiddenLine } from '../../line/hidden-line.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { openBackup, openFlags } from '../backup-file.ts'
 import { warnAboutLabels } from '../label-warnings.ts'

@@ -3,7 +3,7 @@
 
 import { parseTime } from '../../../lib/clock.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
-import type { Command, Context } from '../../line/command.ts'
+import type { Command, Context } from '../../command.ts'
 import { type Flags, formatFlag, quietFlag } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'
 

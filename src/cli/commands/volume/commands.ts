@@ -1,8 +1,8 @@
 // `swarmctl volume`: the volumes of all nodes.
 
 import type { VolumePruneJson, VolumeUseJson } from '../../../api/volumes/json.ts'
+import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Command, Context } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import {
   type Flags,

@@ -1,6 +1,6 @@
 // The commands of `swarmctl stack` that read and restore releases.
 
-import type { Command } from '../../../line/command.ts'
+import type { Command } from '../../../command.ts'
 import { formatFlag, inspectFormatFlag, quietFlag, switchType } from '../../../line/flags.ts'
 import { diffReleases, inspectRelease, listHistory } from './history.ts'
 import { detachFlag, messageFlag, timeoutFlag } from './release-flags.ts'

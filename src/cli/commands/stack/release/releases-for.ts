@@ -3,8 +3,8 @@
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type { StackPlan } from '../../../../api/stack-plan.ts'
+import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import type { Context } from '../../../line/command.ts'
 import type { DesiredStack } from '../desired-stack.ts'
 import { NEEDS_RELEASES, StackReleases } from './stack-releases.ts'
 

@@ -1,6 +1,6 @@
 // `stack rollback` makes a new release with the specs of an earlier one.
 
-import type { Context } from '../../../line/command.ts'
+import type { Context } from '../../../command.ts'
 import type { Flags } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { serviceLine, warnOfService } from '../planned-services.ts'

@@ -5,12 +5,11 @@ import { LEVELS } from '../../../../api/feature-levels.ts'
 import type { ReleaseAnswer, ReleaseJson, RollbackRequest } from '../../../../api/releases/json.ts'
 import { type Clock, sleep } from '../../../../lib/clock.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
-import { type ApiClient, DaemonError } from '../../../docker/client.ts'
+import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
 import { ConnectionError } from '../../../docker/connection-error.ts'
 import { PatientReader } from '../../../docker/patient-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
-import { orUndefined } from '../stack-objects.ts'
 import type { SentRequest } from './sent-objects.ts'
 
 /** Long enough for the restart of a manager. The release goes on meanwhile. */

@@ -1,7 +1,7 @@
 // Reads the passphrase of the secrets in an import file, from a hidden prompt or from the file of --passphrase-file.
 
+import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import type { Context } from '../../../line/command.ts'
 import type { Flag } from '../../../line/flag.ts'
 import { type Flags, textType } from '../../../line/flags.ts'
 import { passphrase } from '../../backup-file.ts'

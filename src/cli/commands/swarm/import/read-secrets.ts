@@ -4,10 +4,10 @@
 import type { NodeJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { SecretSpec } from '../../../../api/spec.ts'
 import { sleep } from '../../../../lib/clock.ts'
+import type { Context } from '../../../command.ts'
 import { type ApiClient, DaemonError } from '../../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../../docker/cluster-view.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import type { Context } from '../../../line/command.ts'
 import { frames, STDERR } from '../../../output/frames.ts'
 
 const SERVICE = 'swarmctl-import'

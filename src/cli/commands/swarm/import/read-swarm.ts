@@ -13,8 +13,8 @@ import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../
 import type { WantedNetwork } from '../../../../api/stack-plan.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
 import type { ApiClient } from '../../../docker/client.ts'
+import { orUndefined } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { orUndefined } from '../../stack/stack-objects.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
 
 /** The option with a network's VXLAN ids. Each Swarm chooses them itself, so they are not copied to another cluster. */

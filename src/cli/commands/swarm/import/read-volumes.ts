@@ -1,8 +1,7 @@
 // Asks a daemon what it knows about volumes.
 
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
-import { type ApiClient, DaemonError } from '../../../docker/client.ts'
-import { orUndefined } from '../../stack/stack-objects.ts'
+import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
 
 /** Whether the daemon refused a request below /swarmd/ because it is a Docker Engine, or its cluster is too old. */
 export function isUnsupported(error: unknown): boolean {

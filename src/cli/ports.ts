@@ -2,14 +2,14 @@
 // Docker's spec has no field for the address, so the address is stored in a label of the service
 // (api/publish-addresses.ts).
 
-import { LIMITS } from '../../../api/limits.ts'
-import { addressProblem, isEveryAddress, labelOfPort, portName } from '../../../api/publish-addresses.ts'
-import type { Labels, PortConfig } from '../../../api/spec.ts'
-import { parseAddress, parseCidr } from '../../../lib/cidr.ts'
-import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
-import { cut, ValueError } from '../../../lib/go-text/strconv.ts'
-import { groupBy } from '../../../lib/group-by.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { LIMITS } from '../api/limits.ts'
+import { addressProblem, isEveryAddress, labelOfPort, portName } from '../api/publish-addresses.ts'
+import type { Labels, PortConfig } from '../api/spec.ts'
+import { parseAddress, parseCidr } from '../lib/cidr.ts'
+import { parseCsvRecord } from '../lib/go-text/csv.ts'
+import { cut, ValueError } from '../lib/go-text/strconv.ts'
+import { groupBy } from '../lib/group-by.ts'
+import { CliError } from './line/cli-error.ts'
 
 export interface Publication {
   readonly port: PortConfig

@@ -1,10 +1,10 @@
 // Help pages in the layout of the docker CLI.
 
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../lib/compare-text.ts'
 import type { Command } from './command.ts'
-import type { Flag } from './flag.ts'
-import { globalFlags } from './global-flags.ts'
-import { PROGRAM } from './program.ts'
+import type { Flag } from './line/flag.ts'
+import { globalFlags } from './line/global-flags.ts'
+import { PROGRAM } from './line/program.ts'
 import { type GroupEntry, groups, topCommands } from './registry.ts'
 
 const WIDTH = 79

@@ -1,16 +1,16 @@
 // Prints the logs of a stack's tasks as they come. Each task has its own request, because the log of a service silently goes on without a
 // task whose node was out of reach for a moment.
 
-import type { TaskJson } from '../../api/docker-json.ts'
-import { isTerminal } from '../../api/spec.ts'
-import { parseTime, sleep } from '../../lib/clock.ts'
-import type { Scope } from '../../lib/scope.ts'
-import { LineFormat } from '../commands/service/logs.ts'
-import { orUndefined } from '../commands/stack/stack-objects.ts'
-import type { ApiClient } from '../docker/client.ts'
-import type { Context } from '../line/command.ts'
-import { Flags } from '../line/flags.ts'
-import { frames, STDERR } from '../output/frames.ts'
+import type { TaskJson } from '../../../../api/docker-json.ts'
+import { isTerminal } from '../../../../api/spec.ts'
+import { parseTime, sleep } from '../../../../lib/clock.ts'
+import type { Scope } from '../../../../lib/scope.ts'
+import type { Context } from '../../../command.ts'
+import type { ApiClient } from '../../../docker/client.ts'
+import { orUndefined } from '../../../docker/client.ts'
+import { Flags } from '../../../line/flags.ts'
+import { frames, STDERR } from '../../../output/frames.ts'
+import { LineFormat } from '../../service/logs.ts'
 import { problemOf, type WatchOutput } from './watch-output.ts'
 
 export interface StackLogsOptions {

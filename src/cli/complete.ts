@@ -3,15 +3,15 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NetworkJson, SecretJson, ServiceJson } from '../../api/docker-json.ts'
-import type { ReleaseJson } from '../../api/releases/json.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { nodeNames } from '../docker/node-names.ts'
-import { CliError } from './cli-error.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../api/docker-json.ts'
+import type { ReleaseJson } from '../api/releases/json.ts'
+import { STACK_LABEL } from '../api/stack-plan.ts'
 import type { Command, Context } from './command.ts'
-import type { Flag, LabelChoice, ObjectKind } from './flag.ts'
-import { Flags } from './flags.ts'
-import { globalFlags } from './global-flags.ts'
+import { nodeNames } from './docker/node-names.ts'
+import { CliError } from './line/cli-error.ts'
+import type { Flag, LabelChoice, ObjectKind } from './line/flag.ts'
+import { Flags } from './line/flags.ts'
+import { globalFlags } from './line/global-flags.ts'
 import { groups, topCommands } from './registry.ts'
 
 interface Candidate {
@@ -116,7 +116,7 @@ async function flagValues({ complete: choice }: Flag, typed: string, names: Name
 
 /** Offers the names, and the values as soon as one name is left. */
 async function labelCandidates({ scope, withValues }: LabelChoice, typed: string): Promise<readonly Candidate[]> {
-  const { fixedPart, settingsIn } = await import('../../api/settings/table.ts')
+  const { fixedPart, settingsIn } = await import('../api/settings/table.ts')
   const fitting = settingsIn(scope)
     .map((setting) => ({ setting, start: fixedPart(setting) + (withValues && !setting.pattern ? '=' : '') }))
     .filter(({ start }) => start.startsWith(typed) || (start.endsWith('=') && typed.startsWith(start)))

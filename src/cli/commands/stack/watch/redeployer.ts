@@ -1,12 +1,12 @@
 // Deploys services after changes, one deployment at a time. A new change ends the wait for the running one, which may be waiting for the
 // very task that the change repairs.
 
-import type { ServiceJson } from '../../api/docker-json.ts'
-import { writeExactJson } from '../../lib/exact-json.ts'
-import type { Scope } from '../../lib/scope.ts'
-import { stackServices } from '../commands/stack/stack-objects.ts'
-import { scopedName } from '../compose/names.ts'
-import type { ApiClient } from '../docker/client.ts'
+import type { ServiceJson } from '../../../../api/docker-json.ts'
+import { writeExactJson } from '../../../../lib/exact-json.ts'
+import type { Scope } from '../../../../lib/scope.ts'
+import { scopedName } from '../../../compose/names.ts'
+import type { ApiClient } from '../../../docker/client.ts'
+import { stackServices } from '../stack-objects.ts'
 import { fewOf, problemOf, type WatchOutput } from './watch-output.ts'
 
 /** `restart` also replaces tasks whose spec stays the same. */

@@ -6,8 +6,8 @@ import type { ReleaseJson } from '../../api/releases/json.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useJson } from '../client/use-json.ts'
 import { shortName } from '../model/picture.ts'
-import { FieldChanges } from '../parts/field-changes.tsx'
-import { WhenLoaded } from '../parts/when-loaded.tsx'
+import { FieldChanges } from './field-changes.tsx'
+import { WhenLoaded } from './when-loaded.tsx'
 
 interface ReleaseChangesProps {
   readonly release: ReleaseJson

@@ -2,12 +2,12 @@
 // the type of that object, and the context that `run` receives.
 
 import type { Duplex, Readable, Writable } from 'node:stream'
-import type { Clock } from '../../lib/clock.ts'
-import type { ApiClient } from '../docker/client.ts'
-import type { DockerConfig } from '../docker/docker-config.ts'
-import type { BROKEN_PIPE } from './cli-error.ts'
-import type { Environment, Flag, ObjectKind } from './flag.ts'
-import type { Flags } from './flags.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { ApiClient } from './docker/client.ts'
+import type { DockerConfig } from './docker/docker-config.ts'
+import type { BROKEN_PIPE } from './line/cli-error.ts'
+import type { Environment, Flag, ObjectKind } from './line/flag.ts'
+import type { Flags } from './line/flags.ts'
 
 /** How many operands a command takes. */
 export interface Operands {

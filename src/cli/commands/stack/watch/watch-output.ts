@@ -3,11 +3,11 @@
 import { relative } from 'node:path'
 import { Writable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { printable } from '../../lib/escape-units.ts'
-import { someOf } from '../../lib/some-of.ts'
-import { CliError } from '../line/cli-error.ts'
-import type { Context } from '../line/command.ts'
+import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { printable } from '../../../../lib/escape-units.ts'
+import { someOf } from '../../../../lib/some-of.ts'
+import type { Context } from '../../../command.ts'
+import { CliError } from '../../../line/cli-error.ts'
 
 const MOST_NAMES = 4
 

@@ -13,11 +13,11 @@ import {
 import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type Headers, pack } from 'tar-stream'
-import { LIMITS } from '../../api/limits.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { bytesSize } from '../../lib/go-text/units.ts'
-import { CliError } from '../line/cli-error.ts'
+import { LIMITS } from '../../../../api/limits.ts'
+import { compareText } from '../../../../lib/compare-text.ts'
+import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { bytesSize } from '../../../../lib/go-text/units.ts'
+import { CliError } from '../../../line/cli-error.ts'
 import type { Copy } from './watch-rule.ts'
 
 export interface SyncBatch {

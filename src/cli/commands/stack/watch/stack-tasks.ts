@@ -1,10 +1,10 @@
 // Finds a stack's services, and those of their tasks that have a container. The API has no events of tasks, so it is asked again and again.
 
-import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
-import { compareTaskStates } from '../../api/spec.ts'
-import { stackFilters, stackServices } from '../commands/stack/stack-objects.ts'
-import type { ApiClient } from '../docker/client.ts'
-import { NameResolver } from '../docker/names.ts'
+import type { ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
+import { compareTaskStates } from '../../../../api/spec.ts'
+import type { ApiClient } from '../../../docker/client.ts'
+import { NameResolver } from '../../../docker/names.ts'
+import { stackFilters, stackServices } from '../stack-objects.ts'
 
 export interface StartedTask {
   /** "shop_web.2@node1" */

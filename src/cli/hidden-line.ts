@@ -2,9 +2,9 @@
 
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
-import { LIMITS } from '../../api/limits.ts'
-import { CliError } from './cli-error.ts'
+import { LIMITS } from '../api/limits.ts'
 import type { Context } from './command.ts'
+import { CliError } from './line/cli-error.ts'
 
 /** The exit code of a process that Ctrl-C has ended. */
 const INTERRUPTED = 130
