@@ -6,8 +6,8 @@ import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { enginesSwarmProblem, refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
-import type { Engine } from './api/engine/engine.ts'
-import { asObject } from './api/engine/engine-json.ts'
+import type { Engine } from './engine/engine.ts'
+import { asObject } from './engine/engine-json.ts'
 
 /** An engine that joins an existing Swarm sends no event, so its state is read regularly. */
 const LOOK_MS = 10_000

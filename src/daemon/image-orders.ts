@@ -6,8 +6,8 @@ import type { PlanJson } from '../api/images/orders.ts'
 import type { NodeImages } from '../worker/serve-order.ts'
 import { rewriteArchive } from './api/cluster/image-archive.ts'
 import { listingText } from './api/cluster/image-contents.ts'
-import type { Engine } from './api/engine/engine.ts'
 import { loadImage, saveImage } from './api/engine/image-store.ts'
+import type { Engine } from './engine/engine.ts'
 
 export function imageOrders(engine: Engine): NodeImages {
   return async (order, bytes, signal) => {

@@ -10,9 +10,9 @@ import { withNodeRanges } from '../manager/addresses/node-range-choice.ts'
 import { createCluster, createFirstNode } from '../manager/ca/create-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/store/own-level.ts'
 import { hostOf, type NodeAddresses } from './addresses.ts'
-import type { InitRequest } from './api/access/membership-access.ts'
 import type { Identity } from './identity/identity.ts'
 import { type Membership, newMembership, newRaftId } from './identity/membership-file.ts'
+import type { InitRequest } from './membership-requests.ts'
 
 export interface NewCluster {
   readonly identity: Identity

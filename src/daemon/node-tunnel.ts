@@ -8,7 +8,7 @@ import { CodedError } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/tls-request.ts'
 import type { Manager } from '../manager/manager.ts'
 import { FORWARD_PREFIX } from './api/access/state-access.ts'
-import { callerHeader, managerCaller } from './api/door/caller-header.ts'
+import { callerHeader, managerCaller } from './api/http/caller-header.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 const MAX_ANSWER_BYTES = 64 * 1024

@@ -5,10 +5,10 @@ import yargs from 'yargs'
 import type { GenericResource } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { LogFormat, LogLevel } from '../lib/log.ts'
-import type { EngineAddress } from './api/engine/engine.ts'
 import { type ListenAddress, parseListenAddress } from './api/http/connections.ts'
 import { parsePressure, parseReserve } from './disk/disk-flags.ts'
 import type { PressureLimit } from './disk/disk-level.ts'
+import type { EngineAddress } from './engine/engine.ts'
 import { type ApiTls, apiTls } from './tls-flags.ts'
 
 export interface DaemonOptions {

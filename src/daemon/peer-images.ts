@@ -11,10 +11,10 @@ import type { Manager } from '../manager/manager.ts'
 import { type ImageContents, listedContents } from './api/cluster/image-contents.ts'
 import { copyImage, type ImageSource, imageSource, savedName } from './api/cluster/image-copy.ts'
 import { canRun } from './api/cluster/image-platform.ts'
-import type { Engine } from './api/engine/engine.ts'
 import { type EngineImage, engineImage } from './api/engine/engine-image.ts'
-import { asObject, asText, parseJson } from './api/engine/engine-json.ts'
 import { nodeEngine } from './api/engine/node-engine.ts'
+import type { Engine } from './engine/engine.ts'
+import { asObject, asText, parseJson } from './engine/engine-json.ts'
 
 /** A node whose engine hangs must not hold back the nodes after it. */
 const LOOK_MS = 20_000

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { type AuditRecord, type IdentifiedRecord, UNKNOWN_USER } from '../../src/api/audit.ts'
-import { FOLD_MS } from '../../src/daemon/audit/folding.ts'
-import { Recorder } from '../../src/daemon/audit/recorder.ts'
+import { FOLD_MS } from '../../src/daemon/api/audit/folding.ts'
+import { Recorder } from '../../src/daemon/api/audit/recorder.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { compareRecords } from '../../src/manager/audit/surplus.ts'

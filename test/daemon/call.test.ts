@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
-import type { Visit } from '../../src/daemon/api/door/visit.ts'
-import { parseTarget } from '../../src/daemon/api/http/api-version.ts'
 import { Call } from '../../src/daemon/api/http/call.ts'
+import type { Visit } from '../../src/daemon/api/http/visit.ts'
+import { parseTarget } from '../../src/daemon/engine/api-version.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 
 async function arrived(t: Test): Promise<{ readonly call: Call; readonly client: Socket }> {

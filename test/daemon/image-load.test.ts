@@ -5,8 +5,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import t from 'tap'
-import { Engine } from '../../src/daemon/api/engine/engine.ts'
 import { loadImage, NOT_LOADED } from '../../src/daemon/api/engine/image-store.ts'
+import { Engine } from '../../src/daemon/engine/engine.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 
 const server = createServer((request, response) => {

@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { Engine } from '../../src/daemon/api/engine/engine.ts'
+import { Engine } from '../../src/daemon/engine/engine.ts'
 import { SecretPlugins } from '../../src/daemon/plugins/secret-plugins.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'

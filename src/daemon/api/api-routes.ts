@@ -33,9 +33,9 @@ import { whyRoutes } from './cluster/why-routes.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { containerRoutes } from './engine/container-routes.ts'
 import { plainContainerRoutes } from './engine/plain-containers.ts'
-import { systemRoutes } from './engine/system-routes.ts'
 import type { Route } from './http/router.ts'
 import type { ServerContext } from './server-context.ts'
+import { systemRoutes } from './system-routes.ts'
 
 /** @param supportBundle makes a support bundle (.tar.gz) of this node */
 export function apiRoutes(

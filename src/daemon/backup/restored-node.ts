@@ -4,8 +4,8 @@ import type { Random } from '../../lib/random.ts'
 import { createKey, createRequest } from '../../lib/x509.ts'
 import { restoredCluster } from '../../manager/membership/restored-cluster.ts'
 import { hostOf, type NodeAddresses } from '../addresses.ts'
-import type { RestoreRequest } from '../api/access/membership-access.ts'
 import { newMembership } from '../identity/membership-file.ts'
+import type { RestoreRequest } from '../membership-requests.ts'
 import type { NewCluster } from '../new-cluster.ts'
 
 export interface RestoredNodeOptions {

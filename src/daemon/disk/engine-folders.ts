@@ -2,8 +2,8 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Engine } from '../api/engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../api/engine/engine-json.ts'
+import type { Engine } from '../engine/engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
 
 const CONTAINERD_CONFIG = '/etc/containerd/config.toml'
 const CONTAINERD_ROOT = '/var/lib/containerd'

@@ -5,8 +5,8 @@ import { statfs } from 'node:fs/promises'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
-import type { Engine } from '../api/engine/engine.ts'
 import type { DiskState } from '../disk/disk-watch.ts'
+import type { Engine } from '../engine/engine.ts'
 import type { Answering, NodeFacts, Sample } from './node-facts.ts'
 
 export interface SamplerOptions {

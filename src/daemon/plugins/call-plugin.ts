@@ -5,7 +5,7 @@ import { type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { request as requestTls } from 'node:https'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { asObject, asText, parseJson } from '../api/engine/engine-json.ts'
+import { asObject, asText, parseJson } from '../engine/engine-json.ts'
 import type { PluginAddress } from './find-plugin.ts'
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json'

@@ -3,8 +3,8 @@
 
 import type { Clock } from '../../lib/clock.ts'
 import type { EnginePlugin } from '../../worker/docker/describe-engine.ts'
-import type { Engine } from '../api/engine/engine.ts'
-import { asList, asObject, asText } from '../api/engine/engine-json.ts'
+import type { Engine } from '../engine/engine.ts'
+import { asList, asObject, asText } from '../engine/engine-json.ts'
 import { callPlugin } from './call-plugin.ts'
 import {
   capabilityOf,

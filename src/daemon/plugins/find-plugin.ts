@@ -4,8 +4,8 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import type { Engine } from '../api/engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../api/engine/engine-json.ts'
+import type { Engine } from '../engine/engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
 
 export interface PluginPlaces {
   /** folder with NAME.sock or NAME/NAME.sock; the socket of a managed plugin is in a subfolder with the plugin's id */

@@ -1,7 +1,7 @@
 // Asks a network plugin of this machine for its scope. One of global scope expects the managers to allocate its networks.
 
 import { errorCode } from '../../lib/errors.ts'
-import { asObject } from '../api/engine/engine-json.ts'
+import { asObject } from '../engine/engine-json.ts'
 import { callPlugin } from './call-plugin.ts'
 import { findPlugin } from './find-plugin.ts'
 

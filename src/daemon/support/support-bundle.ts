@@ -18,8 +18,8 @@ import {
   encodeService,
   encodeTask,
 } from '../../manager/render/render.ts'
-import type { Engine } from '../api/engine/engine.ts'
 import { type ManagerState, sightOf } from '../api/node-state.ts'
+import type { Engine } from '../engine/engine.ts'
 import type { Sample } from '../metrics/node-facts.ts'
 import { readinessOf } from '../metrics/readiness.ts'
 import { redact, scrub, secretsOf } from './redact.ts'

@@ -1,49 +1,7 @@
 // How this machine enters a cluster, and the keys with which others do.
 
-import type { BackupState } from '../../../api/backup/backup-archive.ts'
-import type { SwarmSpec } from '../../../api/spec.ts'
 import type { ExternalSigner } from '../../../manager/ca/external-ca.ts'
-
-export interface InitRequest {
-  /** host[:port] or interface[:port]; '' means the default */
-  readonly listenAddress: string
-  readonly advertiseAddress: string
-  readonly dataPathAddress: string
-  /** 0 means the default, 4789 */
-  readonly dataPathPort: number
-  readonly defaultAddressPools: readonly string[]
-  /** 0 means the default, 24 */
-  readonly subnetSize: number
-  readonly forceNewCluster: boolean
-  /** With forceNewCluster: index of the snapshot to start from; undefined: the newest state. */
-  readonly fromSnapshot?: number | undefined
-  readonly availability: 'active' | 'pause' | 'drain'
-  /** the spec with defaults filled in */
-  readonly spec: SwarmSpec
-  /** the spec as the client sent it, without defaults. With forceNewCluster, only the settings in it are changed. */
-  readonly given: SwarmSpec
-}
-
-export interface JoinRequest {
-  readonly listenAddress: string
-  readonly advertiseAddress: string
-  readonly dataPathAddress: string
-  readonly remoteAddresses: readonly string[]
-  readonly joinToken: string
-  readonly availability: 'active' | 'pause' | 'drain'
-}
-
-/** Request of `swarm init --from-backup`. */
-export interface RestoreRequest {
-  /** The three addresses have the same form as in InitRequest. */
-  readonly listenAddress: string
-  readonly advertiseAddress: string
-  readonly dataPathAddress: string
-  readonly availability: 'active' | 'pause' | 'drain'
-  readonly backup: BackupState
-  /** How much time the nodes in the backup have to connect to this manager, before their tasks are started elsewhere. */
-  readonly awaitNodesMs: number
-}
+import type { InitRequest, JoinRequest, RestoreRequest } from '../../membership-requests.ts'
 
 export interface MembershipAccess {
   /**

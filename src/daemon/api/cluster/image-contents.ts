@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises'
 import { extract } from 'tar-stream'
 import { type ImageContent, imageContent } from '../../../api/images/image-content.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 
 export interface ArchiveFile {
   readonly path: string

@@ -1,8 +1,8 @@
 // The two places in which a request finds a network: the manager's state and this node's engine. Either may be missing.
 
 import { errorCode } from '../../../lib/errors.ts'
+import { asObject, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import { unlessAbsent } from '../engine/absent-engine.ts'
-import { asObject, type JsonObject, parseJson } from '../engine/engine-json.ts'
 import type { Call } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'

@@ -17,7 +17,7 @@ import {
 } from '../../../manager/control/secrets-configs.ts'
 import { encodeConfig, encodeNode, encodeSecret } from '../../../manager/render/render.ts'
 import { find } from '../../../manager/store/lookup.ts'
-import { versionText } from '../http/api-version.ts'
+import { versionText } from '../../engine/api-version.ts'
 import {
   type Call,
   decodeJson,

@@ -11,7 +11,7 @@ import { listNetworks, NETWORK_FILTERS } from '../../../manager/control/networks
 import { wholeView } from '../../../manager/people/scoped-view.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../../manager/render/render.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
-import { asObject, parseJson } from '../engine/engine-json.ts'
+import { asObject, parseJson } from '../../engine/engine-json.ts'
 import { booleanParameter, type Call, parameter, sendJson, sendList } from '../http/call.ts'
 import { requireManager } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'

@@ -10,10 +10,10 @@ import { requireCluster, updateCluster } from '../../../manager/control/cluster/
 import { encodeSwarm } from '../../../manager/render/render.ts'
 import { validateSwarmSpec } from '../../../manager/specs/swarm-spec.ts'
 import { remoteAddress } from '../../addresses.ts'
+import type { Engine } from '../../engine/engine.ts'
+import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
 import type { MembershipAccess } from '../access/membership-access.ts'
-import type { Engine } from '../engine/engine.ts'
-import { asObject, asText, parseJson } from '../engine/engine-json.ts'
 import {
   booleanParameter,
   type Call,

@@ -3,9 +3,8 @@
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { ADMIN, covers, type Rights } from '../../../api/people/rights.ts'
 import { forbidden, rightsOf } from '../../../manager/people/rights-of.ts'
+import type { Arrival, NamedRequest } from '../http/visit.ts'
 import { type ClusterState, notLeader, requireManager } from '../node-state.ts'
-import type { Arrival } from './arrival.ts'
-import type { NamedRequest } from './request-table.ts'
 
 type Request = Arrival & NamedRequest
 

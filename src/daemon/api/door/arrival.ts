@@ -1,30 +1,11 @@
 // A request as it comes to the door: who sends it, and by which way.
 
-import type { Duplex } from 'node:stream'
-import { AS_HEADER, type Caller } from '../../../api/people/caller.ts'
+import { AS_HEADER } from '../../../api/people/caller.ts'
 import { forbidden } from '../../../manager/people/rights-of.ts'
-import { parseTarget, type Target } from '../http/api-version.ts'
+import { parseTarget } from '../../engine/api-version.ts'
+import { CALLER_HEADER, parseCaller } from '../http/caller-header.ts'
 import { decodePart } from '../http/router.ts'
-import { CALLER_HEADER, parseCaller } from './caller-header.ts'
-
-/** `forwarded` and `tunnel`: the request has passed the door of a manager before, and comes from there. */
-export type Via = 'client' | 'forwarded' | 'tunnel'
-
-/** What is known of a connection from the moment it is accepted. */
-export interface Origin {
-  readonly connection: Duplex
-  readonly caller: Caller
-  readonly via: Via
-  /** The client sees the containers of all nodes, not only those of this machine. */
-  readonly seesCluster: boolean
-}
-
-export interface Arrival extends Origin {
-  /** Whether a manager has named the caller. One that is older than roles does not. */
-  readonly isNamed: boolean
-  readonly method: string
-  readonly target: Target
-}
+import type { Arrival, Origin } from '../http/visit.ts'
 
 const MAX_NAME_CHARACTERS = 256
 const VIEW_HEADER = 'x-swarmd-view'

@@ -6,13 +6,12 @@ import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import { requireAction } from '../../../manager/people/require-action.ts'
 import type { StateAccess } from '../access/state-access.ts'
+import type { Arrival, Visit } from '../http/visit.ts'
 import { isBeyondRoles, requireKept, rightsFor } from './admission.ts'
-import type { Arrival } from './arrival.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
 import { OpenVisits } from './open-visits.ts'
 import type { RequestTable } from './request-table.ts'
 import { type Outcome, Trail, type TrailOptions } from './trail.ts'
-import type { Visit } from './visit.ts'
 import { visitState } from './visit-state.ts'
 
 export interface DoorOptions extends TrailOptions {
@@ -21,7 +20,7 @@ export interface DoorOptions extends TrailOptions {
   readonly log: Log
 }
 
-type Entered = Omit<Visit, 'rights' | 'state' | 'confirm' | 'require'>
+type Entered = Omit<Visit, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
 
 /** After this wait, an admin is served with the rights that this manager knows: he must be able to repair a cluster without a quorum. */
 const ADMIN_WAIT_MS = 1_000

@@ -1,6 +1,6 @@
 // The requests for an engine that have a name. All others are for admins, and need no row.
 
-import type { RequestName } from './request-name.ts'
+import type { RequestName } from '../http/request-name.ts'
 
 export const ENGINE_REQUESTS: readonly RequestName[] = [
   { method: 'GET', path: '/containers/{id}/logs', action: 'logs', object: 'container' },

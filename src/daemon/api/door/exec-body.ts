@@ -1,9 +1,9 @@
 // The audit log names the program of an exec, which only the body of its request tells.
 
 import type { IncomingMessage } from 'node:http'
-import { parseJson } from '../engine/engine-json.ts'
+import { parseJson } from '../../engine/engine-json.ts'
 import { readBody } from '../http/call.ts'
-import type { Visit } from './visit.ts'
+import type { Visit } from '../http/visit.ts'
 
 /** @returns undefined for any other request, whose body is left unread */
 export async function readExecBody({ name, trail }: Visit, request: IncomingMessage): Promise<Buffer | undefined> {

@@ -7,7 +7,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { rightsOf } from '../../../manager/people/rights-of.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { refuseRaw } from '../http/raw-request.ts'
-import type { Origin } from './arrival.ts'
+import type { Origin } from '../http/visit.ts'
 
 interface OpenConnectionsOptions {
   readonly cluster: StateAccess

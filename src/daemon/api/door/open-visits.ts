@@ -8,8 +8,8 @@ import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import type { StateAccess } from '../access/state-access.ts'
+import type { Visit } from '../http/visit.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
-import type { Visit } from './visit.ts'
 
 export interface OpenVisitsOptions {
   readonly cluster: StateAccess

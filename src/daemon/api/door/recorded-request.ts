@@ -2,8 +2,7 @@
 
 import type { AuditedObject } from '../../../api/audit.ts'
 import { isRecord } from '../../../api/spec-equality.ts'
-import type { Arrival } from './arrival.ts'
-import type { NamedRequest } from './request-table.ts'
+import type { Arrival, NamedRequest } from '../http/visit.ts'
 
 /** Other parameters may hold secrets: `buildargs`, or a URL with a password. */
 const KEPT_PARAMETERS: ReadonlySet<string> = new Set([

@@ -1,16 +1,9 @@
 // Names every request: by one of swarmd's routes, by a request for the engine that has a name, or as a matter for admins.
 
+import type { RequestName } from '../http/request-name.ts'
 import { decodePart, type Route, Router } from '../http/router.ts'
+import type { NamedRequest } from '../http/visit.ts'
 import { ENGINE_REQUESTS } from './engine-requests.ts'
-import type { RequestName } from './request-name.ts'
-
-export interface NamedRequest {
-  readonly name: RequestName
-  /** the value of `{id}`, decoded; '' if the row has none */
-  readonly id: string
-  /** undefined if swarmd does not answer the request itself */
-  readonly route: Route | undefined
-}
 
 /** As in the engine, `{id}` may contain slashes: the cluster's view has `node/name`, and images have `repository/name`. */
 const ENGINE_PATTERNS = ENGINE_REQUESTS.map((name) => ({

@@ -9,12 +9,11 @@ import type { Random } from '../../../lib/random.ts'
 import { changedObjects } from '../../../manager/audit/audited-objects.ts'
 import { type AuditedRequest, auditedProposer, doneRecord } from '../../../manager/audit/audited-proposer.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
-import type { Recorder } from '../../audit/recorder.ts'
+import type { Recorder } from '../audit/recorder.ts'
 import { asksForRetry } from '../http/call.ts'
+import type { Arrival, NamedRequest } from '../http/visit.ts'
 import type { ManagerState } from '../node-state.ts'
-import type { Arrival } from './arrival.ts'
 import { isRecorded, namedObjects, programOf, requestText } from './recorded-request.ts'
-import type { NamedRequest } from './request-table.ts'
 
 /** How a request has ended. */
 export type Outcome =

@@ -3,8 +3,8 @@
 import type { Clock } from '../../../lib/clock.ts'
 import { adminProposer, guardedProposer } from '../../../manager/people/guarded-proposer.ts'
 import { scopedView, visibleView } from '../../../manager/people/scoped-view.ts'
+import type { Visit } from '../http/visit.ts'
 import type { ManagerState } from '../node-state.ts'
-import type { Visit } from './visit.ts'
 
 export function visitState(state: ManagerState, visit: Visit, clock: Clock): ManagerState {
   const view = (['read', 'logs'].includes(visit.name.action) ? scopedView : visibleView)(state.view, visit.rights)

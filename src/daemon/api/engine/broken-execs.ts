@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { RecentMap } from '../../../lib/recent-map.ts'
-import type { Visit } from '../door/visit.ts'
+import type { Visit } from '../http/visit.ts'
 
 /** A client asks at once, so only the execs of one outage have to be kept. */
 const BROKEN_KEPT = 1024

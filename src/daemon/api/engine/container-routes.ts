@@ -1,13 +1,13 @@
 // Lists and inspects the engine's containers. Their networks are shown with the names and ids that they have in the cluster.
 
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
+import { asList, asObject, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import type { NetworkParts } from '../../engine/network-parts.ts'
 import { type Call, sendJson, sendText } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
-import { asList, asObject, type JsonObject, parseJson } from './engine-json.ts'
 import { ExposedPorts, withExposedPorts } from './exposed-ports.ts'
 import { namesOf } from './network-names.ts'
-import type { NetworkParts } from './network-parts.ts'
 import { type NetworkNames, networkIdsOf, shownContainer } from './network-view.ts'
 import { withoutSecretValues } from './without-secret-values.ts'
 

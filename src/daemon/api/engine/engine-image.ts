@@ -3,8 +3,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
 import { parseTime } from '../../../lib/clock.ts'
-import type { Engine } from './engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+import type { Engine } from '../../engine/engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 
 export interface EngineImage extends ImageContent {
   readonly id: string

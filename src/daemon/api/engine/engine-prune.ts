@@ -3,10 +3,10 @@
 import { parseTime } from '../../../lib/clock.ts'
 import { hasLabels, parseFilters } from '../../../manager/control/filters.ts'
 import { NETWORK_ID_KEY } from '../../../overlay/records/driver-options.ts'
+import type { EngineAnswer } from '../../engine/engine.ts'
+import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type Call, parameter } from '../http/call.ts'
 import type { ServerContext } from '../server-context.ts'
-import type { EngineAnswer } from './engine.ts'
-import { asList, asObject, asText, parseJson } from './engine-json.ts'
 import { parsePruneTime } from './prune-time.ts'
 
 /**

@@ -1,8 +1,8 @@
 // Adds exposed ports to containers on cluster networks. The engine lists ports only for its bridge networks. But clients such as
 // Prometheus' docker_sd_configs create one target for each listed port, and assume port 80 if a container has none.
 
-import type { Engine } from './engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+import type { Engine } from '../../engine/engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 
 const TASK_LABEL = 'com.docker.swarm.task.id'
 /** Maximum number of images and containers in the cache. */

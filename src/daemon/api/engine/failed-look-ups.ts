@@ -5,10 +5,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
 import { printable } from '../../../lib/escape-units.ts'
-import type { Visit } from '../door/visit.ts'
+import type { Engine } from '../../engine/engine.ts'
+import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type Call, sendText } from '../http/call.ts'
-import type { Engine } from './engine.ts'
-import { asList, asObject, asText, parseJson } from './engine-json.ts'
+import type { Visit } from '../http/visit.ts'
 
 export interface FailedLookUp {
   readonly image: string

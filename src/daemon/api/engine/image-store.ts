@@ -5,9 +5,9 @@ import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { CodedError } from '../../../lib/errors.ts'
-import type { Engine } from './engine.ts'
+import type { Engine } from '../../engine/engine.ts'
+import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type EngineImage, engineImage, hasContainerdStore } from './engine-image.ts'
-import { asList, asObject, asText, parseJson } from './engine-json.ts'
 
 /** The code of the error if the engine has answered, and has made no image of the archive. */
 export const NOT_LOADED = 'IMAGE_NOT_LOADED'

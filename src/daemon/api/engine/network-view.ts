@@ -24,8 +24,8 @@ import {
 } from '../../../overlay/records/driver-options.ts'
 import { hostAddresses } from '../../../overlay/report/host-facts.ts'
 import { NETWORK_COUNT_LABEL } from '../../../worker/docker/container-body.ts'
-import { asList, asObject, asText, type JsonObject } from './engine-json.ts'
-import type { NetworkPart } from './network-parts.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
+import type { NetworkPart } from '../../engine/network-parts.ts'
 
 const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 const HIDDEN_NAMES: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])

@@ -6,7 +6,7 @@ import type { Node } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
-import { Engine } from './engine.ts'
+import { Engine } from '../../engine/engine.ts'
 
 export interface NodeEngineOptions {
   readonly view: StoreView

@@ -3,9 +3,9 @@
 
 import type { Duplex } from 'node:stream'
 import { CodedError } from '../../../lib/errors.ts'
+import type { Engine } from '../../engine/engine.ts'
 import { headerOf, type RawRequest, withoutHeaders } from '../http/raw-request.ts'
 import { outputLost } from './broken-execs.ts'
-import type { Engine } from './engine.ts'
 
 const MAX_HEAD_BYTES = 64 * 1024
 const BAD_GATEWAY = 502

@@ -4,9 +4,9 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
+import type { Engine } from '../../engine/engine.ts'
 import { readBody } from '../http/call.ts'
 import { endToEndHeaders } from '../http/end-to-end-headers.ts'
-import type { Engine } from './engine.ts'
 
 export interface EngineRequest {
   readonly method: string

@@ -4,8 +4,8 @@
 import { readFile } from 'node:fs/promises'
 import { nameServersOf } from '../../../overlay/dns/host-name-servers.ts'
 import { engineNameServers } from '../../../overlay/driver/engine-settings.ts'
+import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import type { ServerContext } from '../server-context.ts'
-import { asObject, asText, parseJson } from './engine-json.ts'
 
 /** The second file has the servers behind systemd-resolved's stub. */
 const RESOLVER_FILES = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf']

@@ -3,11 +3,11 @@
 
 import type { Network } from '../../../api/objects.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
+import type { EngineAnswer } from '../../engine/engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { networkPartOf } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import type { ServerContext } from '../server-context.ts'
-import type { EngineAnswer } from './engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
-import { networkPartOf } from './network-parts.ts'
 
 /** What a network means for the way out. `unknown`: an overlay whose record this node lacks. */
 type Role = 'way out' | 'open overlay' | 'gateway' | 'closed' | 'unknown'

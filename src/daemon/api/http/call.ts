@@ -13,8 +13,8 @@ import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Random } from '../../../lib/random.ts'
 import { shortMessage } from '../../../lib/short-message.ts'
 import type { Removal } from '../../../manager/control/context.ts'
-import type { Visit } from '../door/visit.ts'
-import type { Target } from './api-version.ts'
+import type { Target } from '../../engine/api-version.ts'
+import type { Visit } from './visit.ts'
 
 export interface CallOptions extends Pick<Call, 'visit' | 'request' | 'response' | 'version' | 'body'> {
   readonly random: Random

@@ -5,11 +5,11 @@ import type { ManagerAddress } from '../../../api/dispatcher.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
+import { PEER_MINOR, parseTarget, versionPrefix } from '../../engine/api-version.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { FORWARD_PREFIX } from '../access/state-access.ts'
-import { callerHeader } from '../door/caller-header.ts'
-import { PEER_MINOR, parseTarget, versionPrefix } from './api-version.ts'
 import { type Call, flagParameter, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
+import { callerHeader } from './caller-header.ts'
 import { endToEndHeaders } from './end-to-end-headers.ts'
 
 /** Time limit for the leader's answer; the same as in dockerd. */

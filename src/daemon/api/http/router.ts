@@ -1,9 +1,9 @@
 // Finds the route for a request's method and path. Each route says where the request is answered: on this node, on any manager, or on the
 // leader.
 
-import type { RequestName } from '../door/request-name.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { Call } from './call.ts'
+import type { RequestName } from './request-name.ts'
 
 type Handle<Context extends unknown[]> = (call: Call, ...context: Context) => Promise<void>
 

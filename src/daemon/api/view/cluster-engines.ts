@@ -6,9 +6,9 @@ import type { Node } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
+import { type Target, versionPrefix } from '../../engine/api-version.ts'
+import { Engine } from '../../engine/engine.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
-import { Engine } from '../engine/engine.ts'
-import { type Target, versionPrefix } from '../http/api-version.ts'
 
 /** Response header of a listing: hostnames of the nodes that did not answer in time. */
 const MISSING_HEADER = 'X-Swarmd-Missing-Nodes'

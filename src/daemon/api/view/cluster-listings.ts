@@ -4,8 +4,8 @@
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
-import { PEER_MINOR, type Target } from '../http/api-version.ts'
+import { PEER_MINOR, type Target } from '../../engine/api-version.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import { flagParameter } from '../http/call.ts'
 import {
   type ClusterEngines,

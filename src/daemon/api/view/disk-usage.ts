@@ -1,7 +1,7 @@
 // GET /system/df for the whole cluster. API 1.52 replaced its lists by sums. Nodes may have older engines, so all of them are asked for the
 // lists, and the sums are calculated here, as docker 29 does for an older engine.
 
-import { asObject, asText, type JsonObject } from '../engine/engine-json.ts'
+import { asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
 /** The answer up to API 1.51. */
 export interface DiskLists {

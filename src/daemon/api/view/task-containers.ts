@@ -10,7 +10,7 @@ import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../mana
 import type { StoreView } from '../../../manager/store/types.ts'
 import { isDown } from '../../../manager/tasks/slots.ts'
 import { taskLabels } from '../../../worker/docker/container-body.ts'
-import type { JsonObject } from '../engine/engine-json.ts'
+import type { JsonObject } from '../../engine/engine-json.ts'
 import { flagParameter } from '../http/call.ts'
 import { NODE_LABEL, nameOf } from './cluster-engines.ts'
 

@@ -1,15 +1,15 @@
 // Writes this node's audit log as JSON lines: on a manager every committed record, and on any node the records that the cluster does not
 // have. The last committed line in the file tells where to continue, so a crash can neither repeat nor skip a record.
 
-import { type AuditLine, type IdentifiedRecord, lineOf } from '../../api/audit.ts'
-import type { Audit, Cluster } from '../../api/objects.ts'
-import { type Clock, parseTime, type Timer } from '../../lib/clock.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
-import { compareRecords } from '../../manager/audit/surplus.ts'
-import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
+import { type AuditLine, type IdentifiedRecord, lineOf } from '../../../api/audit.ts'
+import type { Audit, Cluster } from '../../../api/objects.ts'
+import { type Clock, parseTime, type Timer } from '../../../lib/clock.ts'
+import { compareText } from '../../../lib/compare-text.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import type { Log } from '../../../lib/log.ts'
+import { Turns } from '../../../lib/turns.ts'
+import { compareRecords } from '../../../manager/audit/surplus.ts'
+import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import { RotatedFile } from './rotated-file.ts'
 
 export interface AuditSource {

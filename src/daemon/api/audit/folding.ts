@@ -1,7 +1,7 @@
 // Bounds the records of requests that cost their sender nothing: refusals, failures and reads. The first of its kind is recorded at once.
 // Its repetitions are counted, and become one record when the period ends.
 
-import { type AuditRecord, isRead, UNKNOWN_USER } from '../../api/audit.ts'
+import { type AuditRecord, isRead, UNKNOWN_USER } from '../../../api/audit.ts'
 
 export const FOLD_MS = 60_000
 /** Different refusals and failures in one period. All further ones of that user are counted together. */

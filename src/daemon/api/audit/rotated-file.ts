@@ -2,7 +2,7 @@
 
 import { mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { errorCode } from '../../lib/errors.ts'
+import { errorCode } from '../../../lib/errors.ts'
 
 export interface RotatedFileOptions {
   readonly path: string

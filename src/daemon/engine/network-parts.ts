@@ -1,9 +1,9 @@
 // On each node that uses a cluster network, Docker Engine has a network of its own for it: the node's "part" of the cluster network. This
 // file finds the parts in the engine's list of networks, including hidden networks that only swarmd uses.
 
-import { EGRESS_NETWORK_ID } from '../../../overlay/records/desired-state.ts'
-import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID } from '../../../overlay/records/driver-options.ts'
-import { clusterNameOf } from '../../../worker/docker/part-names.ts'
+import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
+import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID } from '../../overlay/records/driver-options.ts'
+import { clusterNameOf } from '../../worker/docker/part-names.ts'
 import type { Engine } from './engine.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
 

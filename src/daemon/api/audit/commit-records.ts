@@ -2,12 +2,12 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import type { IdentifiedRecord } from '../../api/audit.ts'
-import { CodedError, errorCode } from '../../lib/errors.ts'
-import { creationOf } from '../../manager/audit/audited-proposer.ts'
-import { FORWARD_PREFIX, type StateAccess } from '../api/access/state-access.ts'
-import { callerHeader, managerCaller } from '../api/door/caller-header.ts'
-import { type ManagerState, noLeader, requireManager } from '../api/node-state.ts'
+import type { IdentifiedRecord } from '../../../api/audit.ts'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { creationOf } from '../../../manager/audit/audited-proposer.ts'
+import { FORWARD_PREFIX, type StateAccess } from '../access/state-access.ts'
+import { callerHeader, managerCaller } from '../http/caller-header.ts'
+import { type ManagerState, noLeader, requireManager } from '../node-state.ts'
 
 export const MAX_RECORDS_PER_COMMIT = 100
 

@@ -3,8 +3,8 @@
 
 import type { Caller, Identity } from '../../../api/people/caller.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { asObject, parseJson } from '../engine/engine-json.ts'
-import { decodePart } from '../http/router.ts'
+import { asObject, parseJson } from '../../engine/engine-json.ts'
+import { decodePart } from './router.ts'
 
 export const CALLER_HEADER = 'x-swarmd-caller'
 

@@ -1,14 +1,14 @@
 // Takes the records that no transaction carries: refusals, failures, reads of keys, and requests for an engine. A manager commits them a
 // moment later, through the leader. A record that cannot be committed goes to this node's file, so that no request has to wait for a quorum.
 
-import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../api/audit.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
-import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
-import { CodedError, errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import type { Random } from '../../lib/random.ts'
-import { identified } from '../../manager/audit/audited-objects.ts'
-import type { StateAccess } from '../api/access/state-access.ts'
+import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../../api/audit.ts'
+import { hasFeature } from '../../../api/feature-levels.ts'
+import { type Clock, sleep, type Timer } from '../../../lib/clock.ts'
+import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import type { Log } from '../../../lib/log.ts'
+import type { Random } from '../../../lib/random.ts'
+import { identified } from '../../../manager/audit/audited-objects.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import type { AuditFile } from './audit-file.ts'
 import { commitRecords, MAX_RECORDS_PER_COMMIT } from './commit-records.ts'
 import { FOLD_MS, Folding } from './folding.ts'

@@ -10,9 +10,9 @@ import {
 } from 'node:http'
 import { connect } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
-import { type Clock, sleep } from '../../../lib/clock.ts'
-import { CodedError, errorMessage } from '../../../lib/errors.ts'
-import { OLDEST_MINOR, PEER_MINOR, parseMinor, parseTarget } from '../http/api-version.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { OLDEST_MINOR, PEER_MINOR, parseMinor, parseTarget } from './api-version.ts'
 
 export type EngineAddress =
   | { readonly kind: 'unix'; readonly path: string }

@@ -1,6 +1,6 @@
 // Docker's versioned paths: /v1.41/services and /services. The major version is always 1, so only minor versions are compared.
 
-import { CodedError } from '../../../lib/errors.ts'
+import { CodedError } from '../../lib/errors.ts'
 
 export const OLDEST_MINOR = 24
 /** The newest version whose requests about the cluster swarmd knows. An engine's newer versions are accepted too. */

@@ -1,13 +1,13 @@
 // Sends the cluster's events to subscribers, and keeps the last 256 for clients that ask for past events, as Docker does.
 
-import type { Clock } from '../../../lib/clock.ts'
-import { containerEvent } from '../../../manager/control/events/container-event.ts'
-import { clusterEvent, leadershipEvent } from '../../../manager/control/events/events.ts'
-import { jobEvents } from '../../../manager/control/events/job-events.ts'
-import { type OwnedEvent, ownedEvent } from '../../../manager/control/events/shown-events.ts'
-import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
-import type { StateAccess } from '../access/state-access.ts'
-import { sightOf } from '../node-state.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { containerEvent } from '../../manager/control/events/container-event.ts'
+import { clusterEvent, leadershipEvent } from '../../manager/control/events/events.ts'
+import { jobEvents } from '../../manager/control/events/job-events.ts'
+import { type OwnedEvent, ownedEvent } from '../../manager/control/events/shown-events.ts'
+import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
+import type { StateAccess } from './access/state-access.ts'
+import { sightOf } from './node-state.ts'
 
 const KEPT_EVENTS = 256
 
