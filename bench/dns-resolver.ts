@@ -11,7 +11,7 @@ import { SystemClock } from '../src/lib/clock.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemRandom } from '../src/lib/random.ts'
 import { DnsServer } from '../src/overlay/dns/dns-server.ts'
-import { EngineNames } from '../src/overlay/dns/engine-names.ts'
+import { EngineNames } from '../src/overlay/driver/engine-names.ts'
 import { DesiredStore } from '../src/overlay/records/desired-state.ts'
 
 const SERVICES = 1000

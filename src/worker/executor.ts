@@ -9,7 +9,6 @@ import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
-import type { ProxyAccess } from './proxy/proxy-loader.ts'
 
 /** A task's container as the engine shows it. A container is started once, so its state never goes back. */
 export interface ObservedContainer {
@@ -137,4 +136,17 @@ export function taskFailed(message: string, cause?: unknown): CodedError {
 
 export function stepAborted(): CodedError {
   return new CodedError('STEP_ABORTED', 'the step was aborted')
+}
+
+/** The ways into the container of a proxy. */
+export interface ProxyAccess {
+  readonly folder: {
+    readonly secret: string | undefined
+    note: string | undefined
+    write(wanted: ReadonlyMap<string, string>): Promise<void>
+  }
+  /** @throws {CodedError} PROXY_REFUSED with Caddy's reason; any other error while Caddy does not answer */
+  load(config: string, signal: AbortSignal): Promise<void>
+  /** The `@id` of the configuration that Caddy has. */
+  loadedId(signal: AbortSignal): Promise<string>
 }

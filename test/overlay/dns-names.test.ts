@@ -6,7 +6,6 @@ import fc from 'fast-check'
 import t from 'tap'
 import type { DataPlaneRecord, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../src/api/data-plane.ts'
 import { answerOf, type NameScope } from '../../src/overlay/dns/answer.ts'
-import { type EngineAttachment, EngineNames, parseLink } from '../../src/overlay/dns/engine-names.ts'
 import { nameServersOf } from '../../src/overlay/dns/host-name-servers.ts'
 import {
   encodeFault,
@@ -18,6 +17,7 @@ import {
   TYPE,
 } from '../../src/overlay/dns/message.ts'
 import { NameTable } from '../../src/overlay/dns/name-table.ts'
+import { type EngineAttachment, EngineNames, parseLink } from '../../src/overlay/driver/engine-names.ts'
 import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
 
 const network = (id: string, name: string, subnets: readonly string[]): DataPlaneRecord => ({

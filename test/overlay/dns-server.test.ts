@@ -10,7 +10,7 @@ import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { DnsServer } from '../../src/overlay/dns/dns-server.ts'
-import { EngineNames } from '../../src/overlay/dns/engine-names.ts'
+import { EngineNames } from '../../src/overlay/driver/engine-names.ts'
 import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 

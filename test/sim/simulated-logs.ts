@@ -6,9 +6,9 @@ import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
+import type { LogSafeguards } from '../../src/worker/docker/log-links.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import type { LogFolder } from '../../src/worker/logs/log-folder.ts'
-import type { LogSafeguards } from '../../src/worker/logs/log-keeper.ts'
 
 /** Takes the time of one operation, and may fail. */
 export type Pause = () => Promise<void>

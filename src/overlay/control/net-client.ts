@@ -8,7 +8,6 @@ import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type DesiredChange, DesiredStore } from '../records/desired-state.ts'
-import { readEndedTasks } from '../witness/ended-tasks.ts'
 import {
   type DataPlane,
   type DataPlaneFacts,
@@ -19,6 +18,7 @@ import {
 } from './client.ts'
 import { ANSWER_TIMEOUT_MS, askVersion, callControl } from './control-client.ts'
 import { type ControlCalls, type VersionAnswer, WITNESS_ANSWER_MS, type WitnessCall } from './control-protocol.ts'
+import { readEndedTasks } from './ended-tasks.ts'
 
 export interface NetClientOptions {
   readonly socketPath: string

@@ -4,11 +4,11 @@
 
 import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { type EngineContainer, type EngineNames, parseLink } from '../driver/engine-names.ts'
 import { RESOLVER_ADDRESS } from '../kernel/container-resolver.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import type { Link, NameScope, OwnAnswer } from './answer.ts'
-import { type EngineContainer, type EngineNames, parseLink } from './engine-names.ts'
 
 /** What the name server knows of the engine's containers; see EngineContainers. */
 export interface EngineView {

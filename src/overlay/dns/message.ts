@@ -1,6 +1,8 @@
 // Parses and encodes DNS messages (RFC 1035, and EDNS of RFC 6891). Written by hand for speed, since the name
 // server runs in the same thread as the rest of the data plane. Functions that parse received messages never throw.
 
+import { lowerAscii } from '../records/name-key.ts'
+
 export const TYPE = { A: 1, SOA: 6, PTR: 12, MX: 15, AAAA: 28, OPT: 41, ANY: 255 } as const
 export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5, BADVERS: 16 } as const
 export const CLASS_IN = 1
@@ -90,16 +92,6 @@ export function readQuestion(message: Buffer): Question | undefined {
   }
   if (at + 4 > message.length) return undefined
   return { name: lowerAscii(name), type: message.readUInt16BE(at), class: message.readUInt16BE(at + 2), end: at + 4 }
-}
-
-/** DNS ignores the case of ASCII letters only, so all other characters stay as they are. */
-function lowerAscii(text: string): string {
-  return /[A-Z]/.test(text) ? text.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) : text
-}
-
-/** Converts the name of a service or container to the notation of Query.name. */
-export function nameKey(text: string): string {
-  return lowerAscii(Buffer.from(text, 'utf8').toString('latin1'))
 }
 
 interface RecordPosition {

@@ -13,7 +13,8 @@ import { BACKEND_SUFFIX, backendAddress } from '../../api/http/backend-address.t
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import type { DesiredState } from '../records/desired-state.ts'
-import { encodeRecord, nameKey, TYPE } from './message.ts'
+import { nameKey } from '../records/name-key.ts'
+import { encodeRecord, TYPE } from './message.ts'
 
 /** Clients must not cache addresses of tasks: a task that is about to stop must get no new connections. */
 const TASK_TTL_SECONDS = 0

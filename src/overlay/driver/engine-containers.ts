@@ -3,10 +3,10 @@
 
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { type EngineAttachment, type EngineContainer, EngineNames } from '../dns/engine-names.ts'
+import { engineNameServers } from '../engine-settings.ts'
 import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID, usersServers } from '../records/driver-options.ts'
 import { askEngine, type EngineLocation, engineEvents, filtered } from './engine-api.ts'
-import { engineNameServers } from './engine-settings.ts'
+import { type EngineAttachment, type EngineContainer, EngineNames } from './engine-names.ts'
 
 /** The fields that are read from GET /networks. */
 interface ListedNetwork {

@@ -4,7 +4,7 @@
 import { readFile } from 'node:fs/promises'
 import { type DataPlaneProblem, ENGINE_RULES_LOST } from '../../api/data-plane.ts'
 import type { Clock } from '../../lib/clock.ts'
-import { runningEngines } from '../driver/engine-settings.ts'
+import { runningEngines } from '../engine-settings.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
 import type { Command } from './host-command.ts'
 import type { HostSurvey } from './host-survey.ts'

@@ -3,7 +3,6 @@
 
 import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
-import { OWN_LINK } from '../report/host-facts.ts'
 
 export interface HostSurvey {
   /** The addresses of all links, also of those without a carrier. */
@@ -63,3 +62,6 @@ export function deviceWith(addresses: readonly HostAddress[], text: string): str
   const normal = wanted && formatAddress(wanted)
   return addresses.find(({ address }) => address === normal)?.device
 }
+
+/** Matches the names of a data plane's links, including those of other nodes on this machine. */
+export const OWN_LINK = /^(fab\d+|fc[0-9a-f]{11}|swc-wg\d+[ab]?)$/

@@ -5,8 +5,7 @@ import type { ProbeAnswer, ProbeResult } from '../../api/network-check.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { nodeProgram } from '../../lib/node-program.ts'
 import { hostCommand } from '../kernel/host-command.ts'
-import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
-import { OWN_LINK } from '../report/host-facts.ts'
+import { deviceWith, hostSurvey, OWN_LINK, SURVEY_ARGS } from '../kernel/host-survey.ts'
 import { type ProbePlanInput, type ProbeSpace, planProbes } from './probe-plan.ts'
 
 const PARALLEL = 4

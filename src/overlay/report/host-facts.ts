@@ -9,6 +9,7 @@ import { parseCidr } from '../../lib/cidr.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { programName } from '../../lib/process-name.ts'
 import { type Command, hostCommand } from '../kernel/host-command.ts'
+import { OWN_LINK } from '../kernel/host-survey.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
 import { TAILSCALE_LINK } from '../records/data-plane-config.ts'
 
@@ -32,9 +33,6 @@ interface Link {
   readonly mtu: number
   readonly addr_info?: readonly { readonly local?: string }[]
 }
-
-/** Matches the names of a data plane's links, including those of other nodes on this machine. */
-export const OWN_LINK = /^(fab\d+|fc[0-9a-f]{11}|swc-wg\d+[ab]?)$/
 
 /** Tailscale has routes for its present peers only, but a new peer can get any address of this subnet. */
 const TAILNET = '100.64.0.0/10'

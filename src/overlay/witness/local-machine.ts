@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { WitnessCall } from '../control/control-protocol.ts'
-import { writeEndedTasks } from './ended-tasks.ts'
+import { writeEndedTasks } from '../control/ended-tasks.ts'
 import type { Sight, WatchedMachine } from './witness.ts'
 
 export interface LocalMachineOptions extends Pick<WitnessCall, 'engine' | 'hasLiveRestore'> {

@@ -15,6 +15,7 @@ import type { Log } from '../../lib/log.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
 import { hostAddresses } from '../../overlay/report/host-facts.ts'
+import type { ProxyAccess } from '../executor.ts'
 import {
   type ContainerWatcher,
   type Executor,
@@ -24,11 +25,8 @@ import {
   taskFailed,
 } from '../executor.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
-import { loadConfig, loadedId, proxyContainerSpec, proxyFolder, proxyFolderOf } from '../proxy/caddy-admin.ts'
 import { holdConnections } from '../proxy/hold-connections.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
-import type { ProxyAccess } from '../proxy/proxy-loader.ts'
-import { TableFolder, tableMount } from '../proxy/table-folder.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import {
   type AttachedContainer,
@@ -36,6 +34,7 @@ import {
   concernsPlainContainer,
   idsByPartName,
 } from './attachments-in-use.ts'
+import { loadConfig, loadedId, proxyContainerSpec, proxyFolder, proxyFolderOf } from './caddy-admin.ts'
 import {
   bindsEngineSocket,
   type ContainerBody,
@@ -72,6 +71,7 @@ import { missingImageText } from './pull-refusal.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
 import type { RoleSockets } from './role-sockets.ts'
 import { HOSTNAME_LENGTH, listSteps, removeStep } from './step-containers.ts'
+import { TableFolder, tableMount } from './table-folder.ts'
 import { secretVariables, TaskFiles } from './task-files.ts'
 import {
   type ContainerNetworks,

@@ -6,11 +6,12 @@ import { link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/pro
 import { join } from 'node:path'
 import type { LogOrigin } from '../../api/logs/kept-logs.ts'
 import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
+import type { Task } from '../../api/objects.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { parseBytes } from '../../lib/go-text/units.ts'
 import type { Log } from '../../lib/log.ts'
 import type { ObservedContainer } from '../executor.ts'
-import type { LogSafeguards } from '../logs/log-keeper.ts'
 import type { EngineClient } from './engine-client.ts'
 import { lines } from './lines.ts'
 
@@ -162,4 +163,22 @@ function parsed<T>(json: string): T | undefined {
   } catch {
     return undefined
   }
+}
+
+/** What the keeper needs of an engine beside the executor's logs. */
+export interface LogSafeguards {
+  /** Holds on to the log of a running container, in case somebody else removes the container. Never throws. */
+  hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void>
+  /** the tasks whose logs are held, also by an earlier process */
+  held(): Promise<readonly LogOrigin[]>
+  /** The held log in frames, with timestamps and details; nothing if it is not the end of the log. */
+  read(taskId: string): AsyncIterable<Uint8Array>
+  release(taskId: string): Promise<void>
+  /** What the container says about its task. */
+  originOf(container: ObservedContainer, signal: AbortSignal): Promise<LogOrigin>
+}
+
+export function originOf({ id, serviceId, serviceName, slot, serviceLabels, jobIteration, spec }: Task): LogOrigin {
+  const secretIds = (spec.ContainerSpec?.Secrets ?? []).map(({ SecretID = '' }) => SecretID)
+  return { taskId: id, serviceId, serviceName, slot, stack: serviceLabels[STACK_LABEL], jobIteration, secretIds }
 }

@@ -4,36 +4,22 @@
 import { setMaxListeners } from 'node:events'
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import type { DiskPressure } from '../../api/disk-pressure.ts'
-import type { LogOrigin } from '../../api/logs/kept-logs.ts'
-import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
+import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
 import { framesOf, isLine, timeOfLine } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { Task } from '../../api/objects.ts'
 import { isTerminal } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type Clock, parseTime, sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { SteadyTime } from '../../lib/steady-time.ts'
 import { withinTime } from '../../lib/within-time.ts'
+import { type LogSafeguards, originOf } from '../docker/log-links.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
 import { boundsUnder, taskRoomBytes } from './eviction.ts'
 import { LogPacker } from './log-file.ts'
 import type { LogFolder } from './log-folder.ts'
 import { LogShelf } from './log-shelf.ts'
-
-/** What the keeper needs of an engine beside the executor's logs. */
-export interface LogSafeguards {
-  /** Holds on to the log of a running container, in case somebody else removes the container. Never throws. */
-  hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void>
-  /** the tasks whose logs are held, also by an earlier process */
-  held(): Promise<readonly LogOrigin[]>
-  /** The held log in frames, with timestamps and details; nothing if it is not the end of the log. */
-  read(taskId: string): AsyncIterable<Uint8Array>
-  release(taskId: string): Promise<void>
-  /** What the container says about its task. */
-  originOf(container: ObservedContainer, signal: AbortSignal): Promise<LogOrigin>
-}
 
 export interface LogKeeperOptions {
   readonly folder: LogFolder
@@ -304,9 +290,4 @@ export class LogKeeper {
     const held = (await safeguards.held()).find((origin) => origin.taskId === taskId)
     return held ?? (container && (await safeguards.originOf(container, signal)))
   }
-}
-
-function originOf({ id, serviceId, serviceName, slot, serviceLabels, jobIteration, spec }: Task): LogOrigin {
-  const secretIds = (spec.ContainerSpec?.Secrets ?? []).map(({ SecretID = '' }) => SecretID)
-  return { taskId: id, serviceId, serviceName, slot, stack: serviceLabels[STACK_LABEL], jobIteration, secretIds }
 }

@@ -8,8 +8,9 @@ import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { untilAborted } from '../../lib/scope.ts'
+import type { ProxyAccess } from '../executor.ts'
 import { stepAborted, taskFailed } from '../executor.ts'
-import { type Frame, type ProxyAccess, ProxyLoader } from './proxy-loader.ts'
+import { type Frame, ProxyLoader } from './proxy-loader.ts'
 
 export interface ProxyKeeperOptions {
   /** ids of the proxy's tasks whose containers run here and need not stop */

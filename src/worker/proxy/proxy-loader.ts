@@ -4,22 +4,13 @@
 import type { ProxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site } from '../../api/http/site.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { ProxyAccess } from '../executor.ts'
 import { caddyConfig } from './caddy-config.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, hashOf } from './chains.ts'
 import { COMMON_SITE } from './common-site.ts'
 import { otherNames } from './other-names.ts'
 import { type TableFiles, tableFiles } from './table-files.ts'
-import type { TableFolder } from './table-folder.ts'
-
-/** The ways into the container of a proxy. */
-export interface ProxyAccess {
-  readonly folder: Pick<TableFolder, 'secret' | 'note' | 'write'>
-  /** @throws {CodedError} PROXY_REFUSED with Caddy's reason; any other error while Caddy does not answer */
-  load(config: string, signal: AbortSignal): Promise<void>
-  /** The `@id` of the configuration that Caddy has. */
-  loadedId(signal: AbortSignal): Promise<string>
-}
 
 /** What a proxy needs beside the sites. */
 export interface Frame {

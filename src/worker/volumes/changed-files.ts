@@ -2,19 +2,13 @@
 // mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may
 // have changed since the last transfer, and the receiver gives its copies of them another time.
 
-import type { Stats } from 'node:fs'
-import { lstat, lutimes, rm } from 'node:fs/promises'
 import type { Clock } from '../../lib/clock.ts'
-import { orIfAbsent, syncDisk } from './directories.ts'
-import { runProgram } from './program.ts'
+import { syncDisk } from './directories.ts'
 import { type KnownFolder, MAX_FOLDERS, type Scan, scanTree } from './scan-tree.ts'
 
 const MAX_VOLUMES = 1_024
 /** The kernel's file times lag behind the clock by up to one tick. */
 const TICK_MS = 20
-/** A time in 1970 that no build tool uses. */
-const OUTDATED_SECONDS = 86_399.5
-
 /**
  * Returns a time after which every write changes an inode. A write through mmap does so only if its page was clean, so all pages are
  * written to the disk first.
@@ -96,33 +90,4 @@ function remembered(
     folders.set(path, known?.inode === inode ? known : { inode, fromMs })
   }
   return folders
-}
-
-export async function markAllOutdated(directory: string, signal: AbortSignal): Promise<void> {
-  const touch = ['touch', '--no-dereference', `--date=@${OUTDATED_SECONDS}`, '{}', '+']
-  await runProgram('find', [`${directory}/`, '-type', 'f', '-exec', ...touch], { signal })
-}
-
-export async function markOutdated(directory: string, paths: Uint8Array): Promise<void> {
-  // latin1 keeps every byte of a name that is not UTF-8.
-  const pathOf = (names: readonly string[]): Buffer =>
-    Buffer.concat([Buffer.from(directory), Buffer.from(`/${names.join('/')}`, 'latin1')])
-  const folders = new Map<string, boolean>([['', true]])
-  // The copy may have a link where the volume has a folder now. No link is followed, because it may lead out of the copy, or in a circle.
-  const isFolder = async (names: readonly string[]): Promise<boolean> => {
-    const key = names.join('/')
-    const is = folders.get(key) ?? (await statsOf(names))?.isDirectory() === true
-    folders.set(key, is)
-    return is
-  }
-  const statsOf = async (names: readonly string[]): Promise<Stats | undefined> =>
-    (await isFolder(names.slice(0, -1))) ? orIfAbsent(lstat(pathOf(names)), undefined) : undefined
-  for (const relative of Buffer.from(paths).toString('latin1').split('\0').slice(0, -1)) {
-    const names = relative.split('/')
-    // The path comes from another node.
-    const stats = names.some((name) => ['', '.', '..'].includes(name)) ? undefined : await statsOf(names)
-    if (stats?.isFile()) await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
-    // rsync 3.2.7 fails if it has to replace a folder by a hard link.
-    else if (stats?.isDirectory()) await rm(pathOf(names), { recursive: true })
-  }
 }

@@ -15,11 +15,11 @@ import type { Random } from '../../lib/random.ts'
 import { BlockReceiver } from './blocks/block-receiver.ts'
 import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
-import { markOutdated } from './changed-files.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk, textIn } from './directories.ts'
 import { EarlySync } from './early-sync.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
+import { markOutdated } from './outdated-marks.ts'
 import { receiveTree } from './rsync.ts'
 
 export class CopyStore {

@@ -3,7 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { nameServersOf } from '../../../overlay/dns/host-name-servers.ts'
-import { engineNameServers } from '../../../overlay/driver/engine-settings.ts'
+import { engineNameServers } from '../../../overlay/engine-settings.ts'
 import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import type { ServerContext } from '../server-context.ts'
 

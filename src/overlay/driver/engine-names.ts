@@ -1,7 +1,7 @@
 // The names that only this node's engine knows: containers on its own networks, such as the bridge of a Compose project, and the
 // aliases of `--link`.
 
-import { nameKey } from './message.ts'
+import { nameKey } from '../records/name-key.ts'
 
 export interface EngineAttachment {
   /** The engine's ids. */

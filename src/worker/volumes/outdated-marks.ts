@@ -1,0 +1,38 @@
+// Gives files a time that makes rsync send them again, see changed-files.ts.
+
+import type { Stats } from 'node:fs'
+import { lstat, lutimes, rm } from 'node:fs/promises'
+import { orIfAbsent } from './directories.ts'
+import { runProgram } from './program.ts'
+
+/** A time in 1970 that no build tool uses. */
+const OUTDATED_SECONDS = 86_399.5
+
+export async function markAllOutdated(directory: string, signal: AbortSignal): Promise<void> {
+  const touch = ['touch', '--no-dereference', `--date=@${OUTDATED_SECONDS}`, '{}', '+']
+  await runProgram('find', [`${directory}/`, '-type', 'f', '-exec', ...touch], { signal })
+}
+
+export async function markOutdated(directory: string, paths: Uint8Array): Promise<void> {
+  // latin1 keeps every byte of a name that is not UTF-8.
+  const pathOf = (names: readonly string[]): Buffer =>
+    Buffer.concat([Buffer.from(directory), Buffer.from(`/${names.join('/')}`, 'latin1')])
+  const folders = new Map<string, boolean>([['', true]])
+  // The copy may have a link where the volume has a folder now. No link is followed, because it may lead out of the copy, or in a circle.
+  const isFolder = async (names: readonly string[]): Promise<boolean> => {
+    const key = names.join('/')
+    const is = folders.get(key) ?? (await statsOf(names))?.isDirectory() === true
+    folders.set(key, is)
+    return is
+  }
+  const statsOf = async (names: readonly string[]): Promise<Stats | undefined> =>
+    (await isFolder(names.slice(0, -1))) ? orIfAbsent(lstat(pathOf(names)), undefined) : undefined
+  for (const relative of Buffer.from(paths).toString('latin1').split('\0').slice(0, -1)) {
+    const names = relative.split('/')
+    // The path comes from another node.
+    const stats = names.some((name) => ['', '.', '..'].includes(name)) ? undefined : await statsOf(names)
+    if (stats?.isFile()) await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
+    // rsync 3.2.7 fails if it has to replace a folder by a hard link.
+    else if (stats?.isDirectory()) await rm(pathOf(names), { recursive: true })
+  }
+}
