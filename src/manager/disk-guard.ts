@@ -3,7 +3,8 @@
 // placements) continue.
 
 import { bytesText } from '../api/disk-pressure.ts'
-import type { Node } from '../api/objects.ts'
+import type { Node, Service } from '../api/objects.ts'
+import { specsEqual } from '../api/spec-equality.ts'
 import { managerRefusal } from '../api/validation/refusal.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
@@ -11,7 +12,6 @@ import { CodedError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { untilAborted } from '../lib/scope.ts'
 import type { PeerProgress, RaftNodeStatus } from '../raft/raft-node-types.ts'
-import { makesStoreGrow } from './growth.ts'
 import type { Proposer, StoreView, Transaction } from './store/types.ts'
 
 export type ManagerDisk =
@@ -165,4 +165,29 @@ export class DiskGuard {
       log.warn({ to, reason: errorMessage(error) }, 'disk full: could not hand leadership over')
     }
   }
+}
+
+// Decides which changes make the store grow: a manager with a nearly full disk refuses them. Changes that remove, stop
+// or finish something are always accepted, because they free space.
+
+export function makesStoreGrow(view: Pick<StoreView, 'get'>, transaction: Transaction): boolean {
+  return transaction.some((change) => {
+    // The audit log is bounded, and its record must not stop a removal.
+    if (change.kind === 'create') return change.object.kind !== 'audit'
+    if (change.kind !== 'update' || change.object.kind !== 'service') return false
+    const before = view.get('service', change.object.id)
+    return before !== undefined && makesTasks(before, change.object)
+  })
+}
+
+/**
+ * Whether the change creates new tasks. New tasks take space, because the tasks that they replace are kept as history.
+ */
+function makesTasks(before: Service, after: Service): boolean {
+  if (after.jobStatus?.iteration !== before.jobStatus?.iteration) return true
+  return replicas(after) > replicas(before) || !specsEqual(before.spec.TaskTemplate, after.spec.TaskTemplate)
+}
+
+function replicas({ spec }: Service): number {
+  return spec.Mode?.Replicated?.Replicas ?? 0
 }

@@ -17,7 +17,6 @@ import { settingOf } from '../api/settings/table.ts'
 import type { Labels } from '../api/spec.ts'
 import { parseAddress } from '../lib/cidr.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
-import { withoutForeignIdentities } from './identity-headers.ts'
 import {
   type Fields,
   type Middleware,
@@ -234,4 +233,31 @@ function handlingOf(
     port: service.port,
     options: { ...service.options, ...trust, compress: types.has('compress') },
   }
+}
+
+// A task trusts the header in which a guard names the user, whichever route the request took.
+
+/** A client may send its own credentials on a route without a guard. */
+const CREDENTIALS: readonly string[] = ['Authorization', 'Cookie']
+
+/** Makes each route of a service remove the headers that only the guards of its other routes set. */
+function withoutForeignIdentities(routes: readonly Route[]): readonly Route[] {
+  const all = [...new Set(routes.flatMap(identitiesOf))].filter((name) => !CREDENTIALS.includes(name))
+  return routes.map((route) => {
+    const own = identitiesOf(route)
+    const request = all.filter((name) => !own.includes(name)).map((name) => ({ name, value: '' }))
+    if (request.length === 0 || !reachesTasks(route)) return route
+    return { ...route, steps: [{ kind: 'headers', request, response: [] }, ...route.steps] }
+  })
+}
+
+function reachesTasks({ steps }: Route): boolean {
+  return !steps.some(({ kind }) => kind === 'redirect' || kind === 'unavailable')
+}
+
+function identitiesOf({ steps }: Route): readonly string[] {
+  return steps.flatMap((step) => {
+    if (step.kind === 'forward-auth') return step.copied
+    return step.kind === 'basic-auth' || step.kind === 'users-secret' ? (step.userHeader ?? []) : []
+  })
 }

@@ -14,7 +14,7 @@ import {
 } from '../../src/manager/audit/audited-proposer.ts'
 import { changedFields } from '../../src/manager/audit/changed-fields.ts'
 import { Shares } from '../../src/manager/audit/surplus.ts'
-import { makesStoreGrow } from '../../src/manager/growth.ts'
+import { makesStoreGrow } from '../../src/manager/disk-guard.ts'
 import { encodeTransaction } from '../../src/manager/store/entry.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change, Transaction } from '../../src/manager/store/types.ts'

@@ -1,4 +1,4 @@
-// Reads the cluster's settings for the listeners of the proxy: who may speak for a client, and whether requests are logged.
+// Reads the cluster's settings for the HTTP proxy and its listeners.
 
 import { PROXY } from '../settings/proxy.ts'
 import { settingValue } from '../settings/setting.ts'
@@ -28,4 +28,22 @@ export const DEFAULT_PROXY_SETTINGS: ProxySettings = proxySettings(undefined)
 /** Whether the address of a connection may be another one than the client's. */
 export function hasFront({ trustedProxies, proxyProtocolFrom }: ProxySettings): boolean {
   return trustedProxies.length + proxyProtocolFrom.length > 0
+}
+
+export interface HttpSettings {
+  readonly isOn: boolean
+  /** undefined unless the user has named one */
+  readonly image: string | undefined
+  readonly constraints: readonly string[]
+  readonly readsTraefik: boolean
+}
+
+export function httpSettings(spec: SwarmSpec | undefined): HttpSettings {
+  const labels = spec?.Labels
+  return {
+    isOn: settingValue(PROXY.isOn, labels),
+    image: labels?.[PROXY.image.label],
+    constraints: settingValue(PROXY.placement, labels) ?? [],
+    readsTraefik: settingValue(PROXY.readsTraefik, labels),
+  }
 }

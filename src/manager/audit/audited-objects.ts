@@ -5,8 +5,7 @@ import type { Release, Revision, Service, StoreObject, Task } from '../../api/ob
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { findOptional, nameOf } from '../store/lookup.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
-import { changedFields } from './changed-fields.ts'
-import { newValues } from './new-values.ts'
+import { changedFields, newValues } from './changed-fields.ts'
 
 const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'user'] as const
 

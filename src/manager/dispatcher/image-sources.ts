@@ -7,12 +7,14 @@ import { parseBuiltImage } from '../../api/images/built-image.ts'
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
 import { copyName } from '../../api/images/copy-name.ts'
 import { nextImageOf } from '../../api/images/next-image.ts'
-import type { Node, Task, TaskStatus } from '../../api/objects.ts'
+import type { Node, Service, Task, TaskStatus } from '../../api/objects.ts'
+import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { TASK_STATES } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { imageHolders, isBorrowedOn } from './image-holders.ts'
+import { loginOfTasks } from '../tasks/job-runs.ts'
 
 export interface ImageOrigin {
   readonly node: Node
@@ -140,4 +142,56 @@ const imageOf = ({ spec }: Pick<Task, 'spec'>): string => spec.ContainerSpec?.Im
 
 function isWanted({ desiredState, status }: Task): boolean {
   return TASK_STATES[desiredState] <= TASK_STATES.complete && TASK_STATES[status.state] <= TASK_STATES.running
+}
+
+// Decides from which containers a service may get its image while the registry is down. The registry cannot judge the login then, so
+// only what this login has run before counts.
+
+/** The tasks with a container of the image: the service's own, and those of its stack with the same login. The newest comes first. */
+function imageHolders(view: StoreView, service: Service, image: string): readonly Task[] {
+  const stack = stackOf(service)
+  const peers = stack ? view.servicesOfStack(stack).filter((other) => isSameOwner(other, service)) : [service]
+  return peers
+    .flatMap(({ id }) => view.tasksOfService(id))
+    .filter((task) => hasContainerOf(task, image))
+    .toSorted((one, other) => byAge(other, one))
+}
+
+/**
+ * Whether the node has the image only because of another service's rights. A task runs what its node already has, whatever its own
+ * login is, and that must not open the way to all other nodes.
+ */
+function isBorrowedOn(view: StoreView, nodeId: string, service: Service, image: string): boolean {
+  const [first] = view
+    .tasksOfNode(nodeId)
+    .filter((task) => hasContainerOf(task, image))
+    .toSorted(byAge)
+  const bringer = first && view.get('service', first.serviceId)
+  if (!first || !bringer || isSameOwner(bringer, service)) return false
+  if (pullPolicy(first.serviceLabels) !== 'always') return true
+  return loginOf(bringer) !== '' && loginOf(bringer) !== loginOf(service)
+}
+
+function isSameOwner(one: Service, other: Service): boolean {
+  if (one.id === other.id) return true
+  return stackOf(one) !== '' && stackOf(one) === stackOf(other) && loginOf(one) === loginOf(other)
+}
+
+function loginOf(service: Service): string {
+  const login = loginOfTasks(service)
+  return hasCredentials(login) ? paddedLogin(login) : ''
+}
+
+/** With a digest, the tag means nothing. */
+function hasContainerOf({ spec, status }: Task, image: string): boolean {
+  const own = spec.ContainerSpec?.Image ?? ''
+  const isSame = own === image || (image.includes('@') && digestOf(own) === digestOf(image))
+  return isSame && Boolean(status.container?.ContainerID)
+}
+
+const digestOf = (image: string): string | undefined => image.split('@')[1]
+const stackOf = ({ spec }: Service): string => spec.Labels?.[STACK_LABEL] ?? ''
+
+function byAge(one: Task, other: Task): number {
+  return compareText(one.meta.createdAt, other.meta.createdAt) || compareText(one.id, other.id)
 }

@@ -1,7 +1,7 @@
 // The service that runs Caddy, and the reasons why it cannot run.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
-import { type HttpSettings, httpSettings } from '../../api/http/http-settings.ts'
+import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'

@@ -1,7 +1,7 @@
 // The routes that the labels of services ask for.
 
 import { hasFeature } from '../../api/feature-levels.ts'
-import { httpSettings } from '../../api/http/http-settings.ts'
+import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { Service } from '../../api/objects.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/routes/route.ts'

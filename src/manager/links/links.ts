@@ -1,6 +1,7 @@
 // Chooses the way of a transfer's bytes: a link between its two nodes, or else a detour through the leader.
 
-import { LINK_BROKEN } from '../../api/links/orders.ts'
+import { isIPv6 } from 'node:net'
+import { type Flow, LINK_BROKEN } from '../../api/links/orders.ts'
 import type { Node } from '../../api/objects.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { settingValue } from '../../api/settings/setting.ts'
@@ -10,9 +11,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope } from '../../lib/scope.ts'
 import type { StoreView } from '../store/types.ts'
-import { connectEnds, type End, NO_CONNECTION } from './connect-ends.ts'
-import { LinkWatch } from './link-watch.ts'
-import type { NodeOrders, OpenOrder } from './node-orders.ts'
+import { MAX_MESSAGE_LENGTH, type NodeOrders, type OpenOrder } from './node-orders.ts'
 
 /** A failure that has cost time is not risked again for this long. */
 const AVOID_MS = 600_000
@@ -163,4 +162,63 @@ function reasonOf(error: unknown): string {
 
 function keyOf(nodeIds: readonly string[]): string {
   return nodeIds.toSorted().join()
+}
+
+// The leader's side of the notes that make a link (api/links/orders.ts).
+
+/** The code of the error if a node has waited for the other one in vain. */
+const NO_CONNECTION = 'LINK_UNREACHABLE'
+
+export interface End {
+  readonly node: Node
+  readonly order: OpenOrder
+}
+
+/** @throws {CodedError} NO_CONNECTION; LINK_UNHEARD if neither node can listen; the errors of the orders */
+async function connectEnds(ends: readonly [End, End], port: number): Promise<void> {
+  const deaf = await Promise.all(ends.map(async (end) => problemOf(end, await end.order.expect('listening'))))
+  if (deaf.every(Boolean)) throw new CodedError('LINK_UNHEARD', deaf.join('; '))
+  const dials = ends.map(async ({ order }, at) => {
+    if (deaf[1 - at]) return deaf[1 - at]!
+    const { address } = ends[1 - at]!.node.status
+    order.tunnel.sendNote({ kind: 'dial', address: `${isIPv6(address) ? `[${address}]` : address}:${port}` })
+    return problemOf(ends[at]!, await order.expect('dialed'))
+  })
+  const dialer = await new Promise<number>((resolve, reject) => {
+    for (const [at, dial] of dials.entries()) dial.then((problem) => problem === '' && resolve(at), reject)
+    Promise.all(dials).then((problems) => reject(new CodedError(NO_CONNECTION, problems.join('; '))), reject)
+  })
+  for (const [at, { order }] of ends.entries())
+    order.tunnel.sendNote({ kind: 'use', end: at === dialer ? 'dialed' : 'accepted' })
+  // A node that still dials gives up now, and says so first.
+  await Promise.all(ends.map(({ order }, at) => dials[at]!.then(() => order.expect('linked'))))
+}
+
+function problemOf({ node }: End, { problem }: { readonly problem: unknown }): string {
+  return problem === ''
+    ? ''
+    : `on ${node.description.Hostname ?? node.id}, ${String(problem).slice(0, MAX_MESSAGE_LENGTH)}`
+}
+
+// Notices a link that has stopped, although both nodes still reach the leader. TCP would take a quarter of an hour. A ping would not do:
+// it waits behind the data of a slow reader, and passes where only large packets are lost.
+
+/**
+ * Reports are counted and not seconds, so a node or leader that stands still is not held against the link. They take less than a copy's
+ * default pause, or the copy would fail as too slow.
+ */
+const STALLED_REPORTS = 3
+
+class LinkWatch {
+  readonly #flows: [Flow | undefined, Flow | undefined] = [undefined, undefined]
+  readonly #starved: [number, number] = [0, 0]
+
+  /** Whether this end has long waited in vain for bytes that the other end has sent. */
+  isStalledAfter(end: 0 | 1, flow: Flow): boolean {
+    const isOwed = (this.#flows[1 - end]?.sentBytes ?? 0) > flow.receivedBytes
+    const isStarved = isOwed && flow.isDrained && flow.receivedBytes === this.#flows[end]?.receivedBytes
+    this.#flows[end] = flow
+    this.#starved[end] = isStarved ? this.#starved[end] + 1 : 0
+    return this.#starved[end] >= STALLED_REPORTS
+  }
 }

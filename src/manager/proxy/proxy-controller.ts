@@ -2,7 +2,7 @@
 // route. Also makes back ends of services whose labels became routes later, by a setting or an upgrade, and of
 // services that the routes of others ask.
 
-import { httpSettings } from '../../api/http/http-settings.ts'
+import { httpSettings } from '../../api/http/proxy-settings.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { followsSettings, proxyObstacle, proxyService, proxySpec } from '../http/proxy-service.ts'

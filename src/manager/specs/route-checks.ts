@@ -1,6 +1,6 @@
 // Checks the routes of a new or updated service against the store.
 
-import { httpSettings } from '../../api/http/http-settings.ts'
+import { httpSettings } from '../../api/http/proxy-settings.ts'
 import type { Service } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import { orElse } from '../../api/routes/route-values.ts'

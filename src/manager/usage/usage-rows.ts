@@ -1,20 +1,26 @@
 // Joins the reports of nodes with the store into the answer of `GET /swarmd/stats`.
 
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import {
+  type MachineJson,
   type UsageBounds,
+  type UsageColumns,
   type UsageJson,
   type UsageRowJson,
+  type UsageSeries,
   type UsageValues,
   usageValues,
 } from '../../api/observe/usage.ts'
-import type { HistoryRow, UsageReport } from '../../api/observe/usage-report.ts'
+import type { HistoryRow, UsageReport, UsageWindow } from '../../api/observe/usage-report.ts'
 import type { Resources } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import { keepsRoom } from '../placement/kept-room.ts'
+import { slotKey, slotRoom } from '../placement/slot-room.ts'
 import type { StoreView } from '../store/types.ts'
-import { machineJson } from './machine-json.ts'
 import { stackOf, type UsagePlan } from './usage-plan.ts'
-import { rounded, usageSeries } from './usage-series.ts'
 
 /** By node id: a report, or why there is none. */
 export type NodeAnswers = ReadonlyMap<string, UsageReport | string>
@@ -129,4 +135,63 @@ function sum(values: readonly number[]): number {
 
 function nodeName(node: Node): string {
   return node.description.Hostname || node.id
+}
+
+// What the answer of `GET /swarmd/stats` adds about a single node: who has reserved its room, and its disks.
+
+/** @param view the caller's. The sum has everybody's tasks, as in `why`. */
+export function machineJson(view: StoreView, { id }: Node, report: UsageReport | string | undefined): MachineJson {
+  const whole = wholeView(view)
+  const holding = whole.tasksOfNode(id).filter((task) => occupiesNode(task) || keepsRoom(whole, task))
+  const services = [...groupBy(holding, ({ serviceId }) => serviceId)].flatMap(([serviceId, tasks]) => {
+    const [Name, reserved] = [view.get('service', serviceId)?.spec.Name, reservedBy(tasks)]
+    return Name !== undefined && reserved.Cores + reserved.MemoryBytes > 0 ? [{ Name, ...reserved }] : []
+  })
+  return {
+    Reserved: reservedBy(holding),
+    ReservedBy: services.sort((a, b) => b.MemoryBytes - a.MemoryBytes || compareText(a.Name, b.Name)),
+    Disks: typeof report === 'object' ? (report.disks ?? []) : [],
+  }
+}
+
+function reservedBy(tasks: readonly Task[]): UsageBounds {
+  const rooms = [...groupBy(tasks, slotKey).values()].map(slotRoom)
+  return {
+    Cores: rooms.reduce((sum, { nanoCpus }) => sum + nanoCpus, 0) / 1e9,
+    MemoryBytes: rooms.reduce((sum, { memoryBytes }) => sum + memoryBytes, 0),
+  }
+}
+
+// Adds up the histories that nodes have sent for one row.
+
+function usageSeries(parts: readonly HistoryRow[], { nowMs, stepMs, steps }: UsageWindow): UsageSeries {
+  const column = (name: keyof UsageColumns): readonly (number | null)[] =>
+    Array.from({ length: steps }, (_, at) => {
+      let sum: number | null = null
+      for (const { columns } of parts) {
+        const value = columns[name][at]
+        if (typeof value === 'number') sum = (sum ?? 0) + value
+      }
+      return sum === null ? null : rounded(name, sum)
+    })
+  // A service that has moved has lived on each node for a part of the time only.
+  const livedMs = Math.max(1, ...parts.map((part) => part.livedMs))
+  return {
+    StartMs: (Math.floor(nowMs / stepMs) - steps + 1) * stepMs,
+    StepMs: stepMs,
+    Cores: column('Cores'),
+    MemoryBytes: column('MemoryBytes'),
+    PeakMemoryBytes: column('PeakMemoryBytes'),
+    ReceivedBytesPerSecond: column('ReceivedBytesPerSecond'),
+    SentBytesPerSecond: column('SentBytesPerSecond'),
+    Mean: usageValues((name) =>
+      rounded(name, parts.reduce((sum, part) => sum + part.mean[name] * part.livedMs, 0) / livedMs),
+    ),
+    TaskPeakMemoryBytes: Math.max(0, ...parts.map(({ taskPeakBytes }) => taskPeakBytes)),
+  }
+}
+
+/** Further digits would be noise, and most of an answer's bytes. */
+function rounded(name: keyof UsageColumns, value: number): number {
+  return name === 'Cores' ? Math.round(value * 1e5) / 1e5 : Math.round(value)
 }

@@ -1,8 +1,8 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
-import { httpSettings } from '../../../api/http/http-settings.ts'
 import { olderFate } from '../../../api/http/older-site.ts'
+import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
 import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/routes/route.ts'

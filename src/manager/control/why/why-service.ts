@@ -2,8 +2,12 @@
 // events.
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
+import { listenWarning, portsText } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
-import type { WhyJson } from '../../../api/why.ts'
+import { causeLine } from '../../../api/observe/task-cause.ts'
+import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
+import { formatTime } from '../../../lib/clock.ts'
+import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { errorOf, lastFailure } from '../../diagnosis/why-failure.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
 import { awaitsNode, placementOf, placementSummary } from '../../diagnosis/why-placement.ts'
@@ -19,9 +23,8 @@ import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings
 import { hasEnded, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
 import { volumeLines } from '../../volumes/problems.ts'
 import { whyRoutes } from '../routes/routes.ts'
+import { jobSummaryJson } from '../services/job-json.ts'
 import { rebalanceStatus } from '../services/rebalance.ts'
-import { jobAccount } from './why-job.ts'
-import { whyTraffic } from './why-traffic.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
 
 const MAX_WAITS = 4
@@ -181,4 +184,54 @@ function resting(view: StoreView, service: Service, slots: readonly JudgedSlot[]
 function few<T>(all: readonly T[], line: (one: T) => string): readonly string[] {
   const lines = all.slice(0, MAX_LINES).map(line)
   return all.length > MAX_LINES ? [...lines, `and ${all.length - MAX_LINES} more`] : lines
+}
+
+// Says why a task that has started gets no traffic, or gets it although it may not serve.
+
+export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly string[] {
+  return tasks.filter(isLive).flatMap((task) => {
+    const text = trafficText(task)
+    return text === '' ? [] : [`${slotName(view, task)} is ${text}`]
+  })
+}
+
+function trafficText({ status, awaitedPorts = [] }: Task): string {
+  const { state, isNotReady, cause } = status
+  if (isNotReady)
+    return `not ready, and gets no traffic: ${causeLine(cause, 'with-output') || 'its health check fails'}`
+  if (state === 'starting' && !cause && awaitedPorts.length > 0)
+    return `starting, and gets traffic when it is healthy or, without a health check, listens on ${portsText(awaitedPorts)}`
+  return listenWarning(status)
+}
+
+// What `swarmctl why` adds for a job: its schedule, its last run and its next one.
+
+export interface JobAccount {
+  /** replaces the count of tasks between two runs */
+  readonly now?: string | undefined
+  readonly because: readonly string[]
+  readonly waits: readonly WhyWaitJson[]
+}
+
+function jobAccount(view: StoreView, service: Service, nowMs: number): JobAccount {
+  const problem = service.problem ? undefined : scheduleProblem(view, service.spec)
+  const notes = [...(problem ? [problem] : []), ...scheduleWarnings(view, service.spec)]
+  if (!service.schedule) return { because: notes, waits: [] }
+  const { Name, Schedule, TimeZone, Next, PausedBy, Runs } = jobSummaryJson(view, service, nowMs)
+  const { waitingMs } = service.schedule
+  const because = [
+    Schedule === undefined ? 'its schedule is switched off' : `its schedule is ${Schedule} (${TimeZone})`,
+    ...(PausedBy === undefined ? [] : [`${PausedBy} has paused it: \`swarmctl job resume ${Name}\` ends the pause`]),
+    ...Runs.map(({ Number: number, State, Started, Ended, Reason }) => {
+      const how = Ended ? `${State} at ${Ended}` : `runs since ${Started}`
+      return `run ${number} ${how}${Reason ? `: ${Reason}` : ''}`
+    }),
+    ...(waitingMs === undefined ? [] : [`the run that was due at ${formatTime(waitingMs)} waits for the previous one`]),
+    ...notes,
+  ]
+  return {
+    now: service.jobStatus?.isIdle && (Next ? `runs next at ${Next}` : 'no run is planned'),
+    because,
+    waits: Next ? [{ For: 'its next run', Until: Next }] : [],
+  }
 }
