@@ -22,6 +22,18 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   lib: [],
 }
 
+/** The folders of manager/ from the bottom up: the store, pure rules, controllers, requests, and the wiring in manager/ itself. */
+const MANAGER_LAYERS: readonly (readonly string[])[] = [
+  'store loop',
+  'tasks addresses placement trust cron http people render specs',
+  'allocator scheduler orchestrator dispatcher volumes links rebalance schedules releases proxy ca membership audit notify',
+  'diagnosis problems usage control',
+  '',
+].map((names) => names.split(' '))
+
+/** The four controllers that turn services into assignments, and all that they import. */
+const CORE = 'allocator scheduler orchestrator dispatcher tasks addresses placement trust store loop'.split(' ')
+
 /** Programs that are started, not imported. */
 const ENTRY_POINTS = [
   'src/cli/main.ts',
@@ -135,12 +147,34 @@ function folderCircles(files: readonly SourceFile[]): readonly string[] {
   })
 }
 
-/** The folders whose entries still import each other in a circle. */
-const UNORDERED = /^src\/(api|cli|daemon|manager|overlay|ui|worker)\//
-
 t.test('no folder imports itself through others', async (t) => {
+  t.same(folderCircles(source), [])
+})
+
+/** The imports between folders of manager/ for which `isWrong` holds. A file in manager/ itself is in the folder ''. */
+function managerImports(isWrong: (from: string, to: string) => boolean): readonly string[] {
+  const folderOf = (path: string): string => /^src\/manager\/([^/]+)\//.exec(path)?.[1] ?? ''
+  const isInside = (path: string): boolean => layerOf(path) === 'manager'
+  return source
+    .filter(({ path }) => isInside(path))
+    .flatMap(({ path, imports }) =>
+      imports
+        .filter((target) => isInside(target) && isWrong(folderOf(path), folderOf(target)))
+        .map((target) => `${path} imports ${target}`),
+    )
+}
+
+t.test('imports in the manager go only downward', async (t) => {
+  const heightOf = (folder: string): number => MANAGER_LAYERS.findIndex((layer) => layer.includes(folder))
   t.same(
-    folderCircles(source).filter((circle) => !UNORDERED.test(circle)),
+    managerImports((from, to) => heightOf(from) < heightOf(to) || heightOf(to) < 0),
+    [],
+  )
+})
+
+t.test("the manager's core imports nothing about volumes, routes or releases", async (t) => {
+  t.same(
+    managerImports((from, to) => CORE.includes(from) && !CORE.includes(to)),
     [],
   )
 })
