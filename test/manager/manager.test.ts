@@ -14,7 +14,7 @@ import { bootstrapState } from '../../src/raft/core.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { SimulatedDisk } from '../sim/disk.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
-import { aCluster, aNode, aService } from '../support/objects.ts'
+import { aCluster, aNode, aRelease, aService } from '../support/objects.ts'
 import { startManager, storageOn } from './support/one-manager.ts'
 
 t.test("snapshots are taken as often as the cluster's spec says, from its change on", async (t) => {
@@ -179,7 +179,8 @@ t.test(
       featureLevel: 3,
       spec: { Name: 'default', Labels: { a: 'old', b: 'old' }, Dispatcher: { HeartbeatPeriod: 9e9 } },
     })
-    store.restore(0, [cluster, ...managers, worker])
+    const release = aRelease('shop', 1, { meta, state: 'running' })
+    store.restore(0, [cluster, ...managers, worker, release])
     const storage = storageOn(clock, disk)
     await clock.wait(storage.open(), 1_000, 'the disk')
     const members = managers.map(({ id }) => ({ id: `${id}-1`, address: `${id}:2377` }))
@@ -218,6 +219,7 @@ t.test(
           spec: { Role: 'worker', Labels: { of: id } },
         })
       t.same(manager.store.get('node', 'w1'), worker)
+      t.match(manager.store.get('release', release.id), { state: 'overtaken', reason: /was forced to go on/ })
       t.match(manager.store.cluster(), {
         featureLevel: 7,
         spec: {
