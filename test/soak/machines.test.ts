@@ -58,6 +58,8 @@ scenario('a node behind a 1:1 NAT works, encrypted too', async (t) => {
 
 scenario('workers and managers follow a new address, or say that theirs is gone', async (t) => {
   const net = await NetworkLab.form(lab, 'worker')
+  // on a busy machine, swarmd may start so slowly that its node would be down
+  await net.swarmctl('swarm update --dispatcher-heartbeat 60s')
   const containers = await net.containerIds()
   const inspect = (host: LabHost, field: string) => net.swarmctl(`node inspect -f {{${field}}} ${host.name}`)
   const follows = async (host: LabHost, address: string, field = '.Status.Addr'): Promise<void> => {
