@@ -9,7 +9,7 @@ import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { atOnce, inSlices } from '../../src/lib/slices.ts'
 import { DesiredKernel, type KernelChange } from '../../src/overlay/kernel/desired-kernel.ts'
-import { describeEntry, type EntryMap } from '../../src/overlay/kernel/entry.ts'
+import { describeEntry, type EntryMap, entryDevice, isIpv6 } from '../../src/overlay/kernel/entry.ts'
 import { overlayMtu, underlayMtu } from '../../src/overlay/kernel/mtu.ts'
 import { type ObservedTexts, observedEntrySteps, outputsOf } from '../../src/overlay/kernel/observe.ts'
 import { type Plan, plan } from '../../src/overlay/kernel/plan.ts'
@@ -110,6 +110,32 @@ t.test('names and numbers', async (t) => {
     t.equal(peerMark(number) & 0xffff, number)
   }
 })
+
+for (const [what, underlay, chosen] of [
+  ['a VPN between the nodes', 1280, 0],
+  ['a chosen MTU of the ingress network', 1500, 1200],
+] as const) {
+  t.test(`a link that is too narrow for IPv6 gets no IPv6 entry: ${what}`, async (t) => {
+    const { entries } = desired([
+      { kind: 'overlay-network', network: { ...INGRESS, mtu: chosen } },
+      overlay,
+      peerRecord(1),
+      peerRecord(2, { mtu: underlay }),
+      { kind: 'end-point', endpoint: endpoint('a', 'ingress', 2, ['100.64.2.5'], { encrypted: true }) },
+    ])
+    const all = [...entries.values()]
+    const narrow = all.flatMap((entry) =>
+      entry.kind === 'device' && entry.mtu > 0 && entry.mtu < 1280 ? entry.device : [],
+    )
+    t.ok(narrow.length > 0)
+    t.same(all.filter((entry) => isIpv6(entry) && narrow.includes(entryDevice(entry))).map(describeEntry), [])
+    t.equal(
+      all.some((entry) => isIpv6(entry) && entryDevice(entry) === 'vxge'),
+      chosen === 0,
+      'IPv6 clients stay encrypted',
+    )
+  })
+}
 
 t.test('the MTU of overlays follows the smallest link between nodes', async (t) => {
   const plain = { mtu: 0, encrypted: false, subnets: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }] }

@@ -6,7 +6,15 @@ import { endpointMac, type Ipv6Support } from '../../api/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
 import { parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { containerPort, DNS_ADDRESS, egressGatewayOf, gatewayBlock, gatewayIpv6 } from '../records/data-plane-config.ts'
+import { carriesIpv6 } from '../kernel/mtu.ts'
+import {
+  containerPort,
+  DNS_ADDRESS,
+  egressGatewayOf,
+  gatewayBlock,
+  gatewayIpv6,
+  gatewayNetwork,
+} from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import { ENDPOINT_SIBLINGS_KEY, NETWORK_ID_KEY, optionsOfLocal, siblingsOf } from '../records/driver-options.ts'
 import type { ContainerInteriors } from './container-interiors.ts'
@@ -141,6 +149,7 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
  * IPv6 clients on to them. Otherwise it would be useless, and engines before 25 start two processes for each, which delays the start.
  */
 export function needsIpv6(own: Ipv6Support | undefined, { networks, peers }: DesiredState, networkId: string): boolean {
+  if (!carriesIpv6(gatewayNetwork(networks.values())?.mtu ?? 0)) return false
   const isIngress = networks.get(networkId)?.ingress === true
   if (own === 'disabled' || (!isIngress && networkId !== EGRESS_NETWORK_ID)) return false
   return own === 'address' || (isIngress && [...peers.values()].some(({ ipv6 }) => ipv6 === 'address'))

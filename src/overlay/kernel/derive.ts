@@ -37,8 +37,8 @@ import {
 } from '../records/data-plane-config.ts'
 import { EGRESS_NETWORK_ID, type LocalAttachment, type Self } from '../records/desired-state.ts'
 import type { Placement } from './container-link.ts'
-import { type BridgePort, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
-import { overlayMtu } from './mtu.ts'
+import { type BridgePort, isIpv6, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
+import { carriesIpv6, overlayMtu } from './mtu.ts'
 
 /** State on which the entries of many records depend. */
 export interface Surroundings {
@@ -73,13 +73,12 @@ const FAMILIES = [4, 6] as const
  * Properties of the gateway network, for the calculation of the gateway bridge's MTU. The bridge needs an MTU even
  * before the cluster has this network.
  */
-const NO_NETWORK = { mtu: 0, encrypted: false, subnets: [{ subnet: '::/0', gateway: '' }] } as const
+const NO_NETWORK = { subnets: [{ subnet: '::/0', gateway: '' }] } as const
 
 /** Entries for the link to the host, the name server's address, the gateway bridge and the tunnels of the gateway network. */
 export function deriveBase(around: Surroundings): readonly KernelEntry[] {
-  const { config, self, gateway, block } = around
-  const mtu = gatewayMtu(around)
-  const entries: KernelEntry[] = [
+  const { config } = around
+  return [
     deviceEntry('lo', 0),
     { kind: 'address', device: 'lo', address: `${config.dnsAddress}/32` },
     deviceEntry(config.dataPlaneLink, 0),
@@ -96,6 +95,14 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
       mask: PEER_MARK_BIT,
       table: MAIN_TABLE,
     })),
+    ...fitting(gatewayMtu(around), gatewayLinks(around)),
+  ]
+}
+
+function gatewayLinks(around: Surroundings): readonly KernelEntry[] {
+  const { config, self, gateway, block } = around
+  const mtu = gatewayMtu(around)
+  const entries: KernelEntry[] = [
     { kind: 'link', device: GATEWAY_BRIDGE, make: { kind: 'bridge', mac: GATEWAY_BRIDGE_MAC } },
     deviceEntry(GATEWAY_BRIDGE, mtu),
     linkLocal(GATEWAY_BRIDGE),
@@ -113,7 +120,7 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
     ...gatewayTunnel(GATEWAY_TUNNEL, gateway.vni, tunnelSource(self, around), config.dataPathPort, block, mtu),
   )
   if (around.encryptedGateway) {
-    const encryptedMtu = overlayMtu({ ...gateway, encrypted: true }, around.underlayMtu, self.address)
+    const encryptedMtu = gatewayMtu(around, true)
     const local = wireguardAddress(config.wireguardSubnet, self.number)
     entries.push(
       ...gatewayTunnel(GATEWAY_TUNNEL_ENCRYPTED, gateway.vni, local, config.encryptedPort, block, encryptedMtu),
@@ -186,7 +193,7 @@ export function derivePeer(peer: Peer, around: Surroundings): readonly KernelEnt
     route(4, MAIN_TABLE, block.subnet, block.address, GATEWAY_TUNNEL),
     route(6, MAIN_TABLE, block.subnetV6, block.addressV6, GATEWAY_TUNNEL),
   )
-  return entries
+  return fitting(gatewayMtu(around), entries)
 }
 
 /** Entries for a network's tunnel and bridge. The bridge has the addresses of the network's gateway. */
@@ -202,7 +209,7 @@ export function deriveNetwork(network: OverlayNetwork, around: Surroundings): re
     { kind: 'link', device: bridge, make: { kind: 'bridge', mac: bridgeMac(network) } },
     { kind: 'link', device: tunnel, make: { kind: 'vxlan', vni: network.vni, local, port, proxy: true, mac: '' } },
     deviceEntry(bridge, mtu),
-    linkLocal(bridge),
+    ...fitting(mtu, [linkLocal(bridge)]),
     deviceEntry(tunnel, mtu, bridge, { hairpin: false, isolated: false }),
     ...network.subnets.flatMap(({ subnet, gateway }): readonly KernelEntry[] =>
       gateway === '' ? [] : [{ kind: 'address', device: bridge, address: `${normal(gateway)}/${prefixOf(subnet)}` }],
@@ -215,7 +222,9 @@ export function deriveEndpoint(endpoint: OverlayEndpoint, around: Surroundings):
   const { self, networks, peersByNumber } = around
   const network = networks.get(endpoint.networkId)
   if (!self || !network || endpoint.nodeNumber === self.number) return []
-  if (network.ingress) return endpoint.encrypted ? encryptedGatewayRoutes(endpoint, network, around) : []
+  if (network.ingress) {
+    return endpoint.encrypted ? fitting(gatewayMtu(around), encryptedGatewayRoutes(endpoint, network, around)) : []
+  }
   const peer = peersByNumber.get(endpoint.nodeNumber)
   const mac = endpointMac(endpoint.addresses)
   const device = tunnelName(network)
@@ -290,7 +299,8 @@ export function placementOf(local: LocalAttachment, around: Surroundings): Place
     : [config.egressGateway, prefixOf(config.egressSubnet)]
   if (gateway === undefined || prefix === undefined) return { addresses: [], gateways: [] }
   const addresses = local.addresses.filter((address) => !address.includes(':'))
-  const v6 = ipv6 ? addresses.map((address) => `${gatewayIpv6(config, address)}/${96 + prefix}`) : []
+  const hasIpv6 = ipv6 && carriesIpv6(gatewayMtu(around))
+  const v6 = hasIpv6 ? addresses.map((address) => `${gatewayIpv6(config, address)}/${96 + prefix}`) : []
   return {
     addresses: [...addresses.map((address) => `${address}/${prefix}`), ...v6],
     gateways: [gateway, ...v6.slice(0, 1).map(() => gatewayIpv6(config, gateway))],
@@ -316,10 +326,15 @@ function networkMtu(network: OverlayNetwork, around: Surroundings): number {
   return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
 }
 
-function gatewayMtu(around: Surroundings): number {
-  // the gateway network always carries IPv6, even if its subnets in the cluster's records are IPv4 only
-  const network = { ...NO_NETWORK, mtu: around.gateway?.mtu ?? 0 }
+function gatewayMtu(around: Surroundings, encrypted = false): number {
+  // the gateway network carries IPv6, even if its subnets in the cluster's records are IPv4 only
+  const network = { ...NO_NETWORK, encrypted, mtu: around.gateway?.mtu ?? 0 }
   return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
+}
+
+/** A narrow link refuses IPv6 entries, and `ip` drops the rest of its batch after a refused neighbour. */
+function fitting(mtu: number, entries: readonly KernelEntry[]): readonly KernelEntry[] {
+  return carriesIpv6(mtu) ? entries : entries.filter((entry) => !isIpv6(entry))
 }
 
 function linkLocal(device: string): KernelEntry {

@@ -34,3 +34,8 @@ export function overlayMtu(
   const floor = network.subnets.some(({ subnet }) => subnet.includes(':')) ? IPV6_MIN : IPV4_MIN
   return Math.max(underlay - overhead, floor)
 }
+
+/** The kernel switches IPv6 off on a narrower link. 0 stands for an MTU that nobody has chosen. */
+export function carriesIpv6(mtu: number): boolean {
+  return mtu === 0 || mtu >= IPV6_MIN
+}
