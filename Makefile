@@ -9,7 +9,7 @@ SEED ?=
 ARGS ?=
 LAB := node build/lab/main.js
 
-.PHONY: help deps deps-bench deps-tests deps-soak deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim bench package soak clean install uninstall
+.PHONY: help deps deps-bench deps-tests deps-soak deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim bench package soak soak-left clean install uninstall
 
 help: ## show this
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -70,8 +70,11 @@ bench: deps-bench build ## measure, beside the engine's own Swarm mode
 package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for machines without Node.js; ARGS=amd64 for one architecture
 	@scripts/package.sh $(ARGS)
 
-soak: deps-soak build ## the tests that take long
-	@node scripts/test.mjs soak
+soak: deps-soak build ## the tests that take long, except those that have passed on this commit; FILE=name for some of them
+	@node scripts/test.mjs soak -- $(FILE)
+
+soak-left: build ## list the soak files that have not passed on this commit
+	@node scripts/test.mjs soak-left
 
 clean: ## remove what was built
 	rm -rf build dist .build .tap coverage

@@ -1,14 +1,16 @@
 // Runs test files as separate programs that print TAP. Prints one line for each file, the details of failures, and "N passed, N failed"
 // as the last line. If scripts/test.mjs runs it, the numbers go to the file in SWARMCTL_TEST_COUNTS, because it adds up several runs.
+// Each file that passes is appended to the file in SWARMCTL_TEST_PASSED at once, so that an interrupted run can continue.
 // `tap run` is not used: every Node.js program that a test starts would load its hooks and take three times as long to start.
 //   tap-files.mjs [--jobs=N] [--timeout=SECONDS] FILE...
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { Parser } from 'tap-parser'
+import { NO_COUNTS, summary } from './test-counts.mjs'
 
 const KILL_MS = 5_000
 /** One more than there are cores, because tests also wait for timers and disks. */
@@ -19,7 +21,9 @@ const { values, positionals: files } = parseArgs({
   options: { jobs: { type: 'string', default: String(JOBS) }, timeout: { type: 'string', default: '900' } },
 })
 const timeoutMs = Number(values.timeout) * 1_000
-const sum = { passed: 0, failed: 0, skipped: 0 }
+// A test that runs tests itself must not add their files to the record.
+const { SWARMCTL_TEST_PASSED: passedFile, ...environment } = process.env
+const sum = { ...NO_COUNTS }
 const times = []
 const running = new Set()
 let stopped = false
@@ -39,7 +43,7 @@ await Promise.all(
 if (stopped) sum.failed ||= 1
 const counts = process.env.SWARMCTL_TEST_COUNTS
 if (counts) writeFileSync(counts, JSON.stringify({ ...sum, times }))
-else console.log(`${sum.skipped} skipped\n${sum.passed} passed, ${sum.failed} failed`)
+else console.log(summary(sum))
 process.exit(sum.failed === 0 ? 0 : 1)
 
 async function runFile(file) {
@@ -47,8 +51,9 @@ async function runFile(file) {
   const failures = []
   const parser = new Parser()
   watch(parser, file, failures)
+  parser.on('child', () => sum.cases++)
   const child = spawn(process.execPath, [file], {
-    env: { ...process.env, TAP_TIMEOUT: values.timeout },
+    env: { ...environment, TAP_TIMEOUT: values.timeout },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   running.add(child)
@@ -77,6 +82,7 @@ async function runFile(file) {
   }
   const tookMs = Math.round(performance.now() - startMs)
   times.push([file, tookMs])
+  if (passedFile && failures.length === 0 && !stopped) appendFileSync(passedFile, `${file}\n`)
   console.log(`${failures.length === 0 ? 'ok  ' : 'FAIL'} ${file} ${tookMs} ms`)
   for (const failure of failures) console.log(`\n${withSourcePlaces(failure)}`)
 }

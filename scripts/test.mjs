@@ -1,5 +1,5 @@
 // Runs the given steps in order and prints the sum of all in the last line: "N passed, N failed".
-//   node scripts/test.mjs [install] [build] [check] [unit] [e2e] [soak] [-- NAME...]    NAMEs choose end-to-end files
+//   node scripts/test.mjs [install] [build] [check] [unit] [e2e] [soak] [soak-left] [-- NAME...]    NAMEs choose end-to-end and soak files
 // Install, build and check count as one failure if they fail. Nothing runs after a failed installation or build.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,11 +7,13 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os'
 import { basename, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { notPassed, recordPath } from './soak-record.mjs'
+import { NO_COUNTS, summary } from './test-counts.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const bin = (name) => join(root, 'node_modules/.bin', name)
 const scratch = mkdtempSync(join(tmpdir(), 'swc-'))
-const sum = { passed: 0, failed: 0, skipped: 0 }
+const sum = { ...NO_COUNTS }
 /** pairs of a test file and its milliseconds */
 const times = []
 const SLOWEST = 15
@@ -50,14 +52,10 @@ const steps = {
   },
   unit: () => unit(testFiles(isUnit)),
   e2e,
-  soak: async () => {
-    const long = testFiles((file) => file.startsWith('soak/'))
-    await tap(long, ['--jobs=1', '--timeout=3600'])
-    if (interrupted) return false
-    process.env.SOAK = '1'
-    await unit(testFiles(isUnit).filter(hasSoakPart))
-    const files = testFiles((file) => file.startsWith('e2e/')).filter(hasSoakPart)
-    return !interrupted && e2e(files.map((file) => basename(file)))
+  soak,
+  'soak-left': () => {
+    sum.failed += listLeft(recordPath(root))
+    return true
   },
 }
 
@@ -83,7 +81,7 @@ if (times.length > SLOWEST) {
 }
 if (interrupted) sum.failed ||= 1
 rmSync(scratch, { recursive: true, force: true })
-console.log(`${sum.skipped} skipped\n${sum.passed} passed, ${sum.failed} failed`)
+console.log(summary(sum))
 process.exitCode = sum.failed === 0 ? 0 : 1
 
 function isUnit(file) {
@@ -92,6 +90,37 @@ function isUnit(file) {
 
 function hasSoakPart(file) {
   return readFileSync(join(root, file), 'utf8').includes('/support/soak.js')
+}
+
+function soakFiles() {
+  return testFiles(() => true).filter((file) => file.startsWith('build/test/soak/') || hasSoakPart(file))
+}
+
+/** Leaves out what has passed on these sources. */
+async function soak(names) {
+  const record = recordPath(root)
+  process.env.SWARMCTL_TEST_PASSED = record
+  const isChosen = (file) => names.length === 0 || names.some((name) => file.includes(name))
+  const chosen = soakFiles().filter(isChosen)
+  if (chosen.length === 0) throw new Error(`there is no soak test for ${names.join(' ')}`)
+  const left = notPassed(record, chosen)
+  const [long, endToEnd] = ['soak', 'e2e'].map((folder) =>
+    left.filter((file) => file.startsWith(`build/test/${folder}/`)),
+  )
+  await tap(long, ['--jobs=1', '--timeout=3600'])
+  process.env.SOAK = '1'
+  if (!interrupted) await unit(left.filter((file) => isUnit(relative('build/test', file))))
+  if (!interrupted && endToEnd.length > 0) await e2e(endToEnd)
+  listLeft(record)
+  return true
+}
+
+function listLeft(record) {
+  const all = soakFiles()
+  const left = notPassed(record, all)
+  console.log(`\n# ${left.length} of ${all.length} soak files have not passed on ${basename(record)}`)
+  for (const file of left) console.log(file)
+  return left.length
 }
 
 function unit(all) {
@@ -134,7 +163,7 @@ function ownProcesses() {
 async function counted(program, args) {
   const file = join(scratch, `counts-${process.hrtime.bigint()}`)
   const code = await run(program, args, { SWARMCTL_TEST_COUNTS: file })
-  const counts = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : { passed: 0, failed: 0, skipped: 0 }
+  const counts = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : { ...NO_COUNTS }
   if (code !== 0 && counts.failed === 0) counts.failed = 1
   for (const key of Object.keys(sum)) sum[key] += counts[key]
   times.push(...(counts.times ?? []))

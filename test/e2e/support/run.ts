@@ -15,11 +15,14 @@ import { must } from '../../../lab/run.ts'
 import { bringUpSharedLab, FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE, takeDownTestLabs } from './shared-lab.ts'
 
 interface Counts {
+  readonly cases: number
   readonly passed: number
   readonly failed: number
   readonly skipped: number
   readonly times?: readonly (readonly [file: string, tookMs: number])[]
 }
+
+const ONE_FAILURE: Counts = { cases: 0, passed: 0, failed: 1, skipped: 0 }
 
 /** These files start first, in this order, so that none of them runs alone at the end. */
 const LONGEST: readonly string[] = [
@@ -58,8 +61,8 @@ async function main(words: readonly string[]): Promise<number> {
   const folder = join(import.meta.dirname, '..')
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.test.js'))
-    .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
     .map((file) => relative(projectRoot, join(folder, file)))
+    .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
     .toSorted()
     .toSorted((a, b) => rankOf(a) - rankOf(b))
   if (files.length === 0) {
@@ -114,7 +117,7 @@ async function runInLab(name: string, files: string[]): Promise<readonly Counts[
     console.log(
       `\nnot ok the lab of the end-to-end tests did not start or end\n${error instanceof Error ? error.message : error}`,
     )
-    return [{ passed: 0, failed: 1, skipped: 0 }]
+    return [ONE_FAILURE]
   }
 }
 
@@ -131,13 +134,14 @@ function runFile(file: string, env: NodeJS.ProcessEnv): Promise<Counts> {
     runner.once('error', reject)
     runner.once('exit', () => {
       if (existsSync(counts)) resolve(JSON.parse(readFileSync(counts, 'utf8')) as Counts)
-      else resolve({ passed: 0, failed: 1, skipped: 0 })
+      else resolve(ONE_FAILURE)
     })
   })
 }
 
 function sum(all: readonly Counts[]): Counts {
   return {
+    cases: all.reduce((total, { cases }) => total + cases, 0),
     passed: all.reduce((total, { passed }) => total + passed, 0),
     failed: all.reduce((total, { failed }) => total + failed, 0),
     skipped: all.reduce((total, { skipped }) => total + skipped, 0),
