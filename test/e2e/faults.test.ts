@@ -137,6 +137,23 @@ t.test('a follower whose files are all damaged at once goes on with the same con
   await node.remove()
 })
 
+t.test('a leader that is cut off acknowledges nothing, and the others take writes without it', async (t) => {
+  const before = await allContainers()
+  const leader = await cluster.leader()
+  const rest = others(leader)
+  const [asked = n1] = rest
+  const create = (host: LabHost, name: string) => cluster.tryDocker(host, ['config', 'create', name, '/etc/hostname'])
+  for (const other of rest) await lab.cut(leader.name, other.name)
+  const refused = create(leader, 'faults-minority')
+  await cluster.waitFor('another leader', async () => (await cluster.leader(asked)) !== leader, WAIT_MS, asked)
+  t.match(await create(asked, 'faults-majority'), { code: 0 })
+  t.match(await refused, { code: 1 })
+  await lab.heal()
+  const names = () => cluster.docker(leader, 'config', 'ls', '--format', '{{.Name}}', '--filter', 'name=faults-m')
+  t.equal((await cluster.waitFor('the old leader answers', names, WAIT_MS, asked)).trim(), 'faults-majority')
+  t.strictSame(await allContainers(), before, 'no container was touched')
+})
+
 t.test(
   'without a quorum writes and reads fail in limited time, and the return of one manager is enough to recover',
   async (t) => {

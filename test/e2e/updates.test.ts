@@ -1,4 +1,4 @@
-// What a client gets from a service with default update settings while an update or a drain goes wrong: docs/guides/updates.md.
+// What a client gets from a service with default update settings during an update or a drain, also one that goes wrong.
 
 import t from 'tap'
 import type { ServiceJson } from '../../src/api/docker-json.ts'
@@ -58,6 +58,17 @@ t.test('a drain of the node that has all replicas loses no request', async (t) =
   const { failures, sent } = await clients.stop()
   t.strictSame(failures, [], `none of ${sent} was lost`)
   await availability('active', 'n2')
+})
+
+t.test('an update with default settings loses no request', async (t) => {
+  const before = await runningIds('web')
+  const clients = load()
+  await update('--image', 'hello:2', 'web')
+  await untilUpdate('web', 'completed')
+  const { failures, sent } = await clients.stop()
+  t.strictSame(failures, [], `none of ${sent} was lost`)
+  t.strictSame((await runningIds('web')).filter((id) => !before.includes(id)).length, 2)
+  t.match(await ask(lab, n1.address, PORT), { version: '2' })
 })
 
 t.test('an update to an image that does not exist stops no task', async (t) => {

@@ -8,8 +8,8 @@ import type { RunResult } from '../../lab/run.ts'
 import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { bareLab } from '../e2e/support/fresh-cluster.ts'
+import { type Deployment, ReleaseLab, serving } from '../e2e/support/release-lab.ts'
 import { releasedBuild } from '../support/released-build.ts'
-import { type Deployment, ReleaseLab, serving } from './release-lab.ts'
 
 const LIMIT_MS = 1_800_000
 const PORTS = { shop: 8001, blog: 8002 } as const

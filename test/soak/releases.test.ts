@@ -11,8 +11,8 @@ import type { ReleaseJson } from '../../src/api/releases/json.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import type { LoadResult } from '../e2e/support/mesh-load.ts'
 import { startLoad } from '../e2e/support/outside.ts'
+import { type Client, ReleaseLab, serving } from '../e2e/support/release-lab.ts'
 import { heldSocket } from './held-socket.ts'
-import { type Client, ReleaseLab, serving } from './release-lab.ts'
 
 const PAIRS = Number(process.env.PAIRS ?? 50)
 const LIMIT_MS = 3_600_000

@@ -2,10 +2,10 @@
 
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
-import { type RunResult, run } from '../../lab/run.ts'
-import type { ReleaseJson } from '../../src/api/releases/json.ts'
-import type { Cluster } from '../e2e/support/cluster.ts'
+import { type LabHost, swarmctlProgram } from '../../../lab/lab-host.ts'
+import { type RunResult, run } from '../../../lab/run.ts'
+import type { ReleaseJson } from '../../../src/api/releases/json.ts'
+import type { Cluster } from './cluster.ts'
 
 const WAIT_MS = 240_000
 
