@@ -217,11 +217,21 @@ t.test("a forward chain of the owner's is named only if it drops all connections
     ['policy drop; iifname "fab0" accept', 'connections to published ports'],
     ['policy drop; oifname "fab*" tcp dport 8480 accept; iifname != "eth0" jump out', undefined],
     ['policy accept; iifname "eth0" tcp dport 8080 drop', undefined],
+    ['policy drop; ct state established,related accept; ip saddr 192.168.5.0/24 accept', both],
+    ['policy drop; ip saddr { 192.168.5.0/24, 192.168.6.1 } accept; ip daddr 192.168.5.0/24 accept', both],
+    ['policy drop; ip saddr 10.0.0.0/8 accept', 'outgoing connections of tasks'],
+    ['policy drop; ip saddr { 10.0.0.0/8, 172.16.0.0/12 } accept', undefined],
+    ['policy drop; ip saddr 192.168.5.0/24 accept; oifname "eth0" accept', undefined],
+    ['policy drop; ip saddr 192.168.5.0/24 accept; iifname "fab0" ip daddr 192.168.5.0/24 accept', undefined],
   ]
   for (const [rules, lost] of cases) {
     const chains = `chain out { oifname { "eth0", "eth1" } accept; }; chain c { type filter hook forward priority 0; ${rules}; }`
     t.equal((await onHost(['nft', `table inet own { ${chains}; }`])).stderr, '')
-    const [problem] = await forwardProblems(onHost, { hostLink: 'fab0', address: two!.address })
+    const [problem] = await forwardProblems(onHost, {
+      hostLink: 'fab0',
+      entryAddress: '172.31.254.77',
+      address: two!.address,
+    })
     await onHost(['nft', 'delete table inet own'])
     t.equal(problem && /^the nftables chain inet own c drops (.*?):/.exec(problem.message)?.[1], lost, rules)
   }

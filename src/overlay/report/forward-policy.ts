@@ -2,6 +2,7 @@
 // and the tables of the machine's owner are not ours to change. Tunnels do not pass this hook, so probes between nodes cannot see it.
 
 import { type DataPlaneProblem, FORWARD_DROPPED } from '../../api/data-plane.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import type { Command } from '../kernel/host-command.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
 
@@ -32,24 +33,32 @@ interface NftEntry {
   readonly rule?: { readonly chain: string; readonly expr: readonly Statement[] }
 }
 
-/** The first packet of a TCP connection over IPv4, of which only the links are known. */
+/** The first packet of a TCP connection over IPv4. Its ports are unknown, and so is an address that is undefined. */
 interface Packet {
   readonly from: string
   readonly to: string
+  readonly saddr: string | undefined
+  readonly daddr: string | undefined
+}
+
+interface Host {
+  readonly hostLink: string
+  /** the data plane's address, as the host sees it in both directions */
+  readonly entryAddress: string
+  /** the node's, which tells one of the host's links to the outside */
+  readonly address: string
 }
 
 type Fate = 'passes' | 'dropped' | 'returns'
 
-/** Never rejects. @param address the node's, which tells one of the host's links to the outside */
-export async function forwardProblems(
-  command: Command,
-  { hostLink, address }: { readonly hostLink: string; readonly address: string },
-): Promise<readonly DataPlaneProblem[]> {
+/** Never rejects. */
+export async function forwardProblems(command: Command, host: Host): Promise<readonly DataPlaneProblem[]> {
+  const { hostLink, address } = host
   const chains = (await listed(command, 'chains')).flatMap(({ chain }) => (chain && isOwners(chain) ? [chain] : []))
   const links = chains.length > 0 ? await outerLinks(command, address) : []
   const problems: DataPlaneProblem[] = []
   for (const chain of chains) {
-    const losses = forwardLosses(await listed(command, 'table', chain.family, chain.table), chain, hostLink, links)
+    const losses = forwardLosses(await listed(command, 'table', chain.family, chain.table), chain, host, links)
     if (losses.length === 0) continue
     const subject = `${chain.family} ${chain.table} ${chain.name}`
     const rules = ['iifname', 'oifname'].map((way) => `insert rule ${subject} ${way} ${hostLink} accept`).join('; ')
@@ -59,11 +68,14 @@ export async function forwardProblems(
   return problems
 }
 
-/** What the chain drops for certain. A chain that accepts some such connections does what its owner wants. */
+/**
+ * What the chain drops for certain. A chain that accepts some such connections does what its owner wants, unless its rules are meant for
+ * others, such as the subnet of a VPN: they never name the data plane, and let not even the node's neighbours in or out.
+ */
 function forwardLosses(
   table: readonly NftEntry[],
   chain: Pick<Chain, 'name' | 'policy'>,
-  hostLink: string,
+  { hostLink, entryAddress, address }: Host,
   outer: readonly string[],
 ): readonly string[] {
   const isDropped = (packet: Packet): boolean => {
@@ -71,10 +83,18 @@ function forwardLosses(
     return fate === 'dropped' || (fate === 'returns' && chain.policy === 'drop')
   }
   if (outer.length === 0) return []
-  return [
-    ...(outer.every((from) => isDropped({ from, to: hostLink })) ? ['connections to published ports'] : []),
-    ...(outer.every((to) => isDropped({ from: hostLink, to })) ? ['outgoing connections of tasks'] : []),
-  ]
+  const losses = (peer: string | undefined): readonly string[] => {
+    const isClosedIn = outer.every((from) => isDropped({ from, to: hostLink, saddr: peer, daddr: entryAddress }))
+    const isClosedOut = outer.every((to) => isDropped({ from: hostLink, to, saddr: entryAddress, daddr: peer }))
+    return [
+      ...(isClosedIn ? ['connections to published ports'] : []),
+      ...(isClosedOut ? ['outgoing connections of tasks'] : []),
+    ]
+  }
+  const rules = JSON.stringify(table)
+  const namesDataPlane = [hostLink, entryAddress].some((name) => rules.includes(`"${name}"`))
+  const ofNeighbours = losses(address)
+  return ofNeighbours.length === 2 && !namesDataPlane ? ofNeighbours : losses(undefined)
 }
 
 /** swarmd-net opens the chains of iptables and firewalld by itself. */
@@ -122,17 +142,29 @@ function matchOf(statement: Statement, packet: Packet): boolean | undefined {
   if (['icmp', 'icmpv6', 'ip6'].includes(left.payload?.protocol ?? '')) return false
   const values = [(right as { readonly set?: unknown } | null)?.set ?? right].flat()
   const actual = actualOf(left, packet)
-  if (actual === undefined || values.some((one) => typeof one !== 'string' || one.startsWith('@'))) return undefined
-  const isAmong = (values as string[]).some((one) =>
-    one.endsWith('*') ? actual.startsWith(one.slice(0, -1)) : one === actual,
-  )
+  if (actual === undefined) return undefined
+  const results = values.map((value) => covers(value, actual))
+  if (results.includes(undefined)) return undefined
+  const isAmong = results.includes(true)
   if (op === '!=') return !isAmong
   return op === '==' || op === 'in' ? isAmong : undefined
 }
 
-function actualOf({ meta, ct, payload }: Key, { from, to }: Packet): string | undefined {
+/** `undefined`: the value is a named set, or of an unknown form. */
+function covers(value: unknown, actual: string): boolean | undefined {
+  if (typeof value === 'string') {
+    if (value.startsWith('@')) return undefined
+    return value.endsWith('*') ? actual.startsWith(value.slice(0, -1)) : value === actual
+  }
+  const { prefix } = (value ?? {}) as { readonly prefix?: { readonly addr: string; readonly len: number } }
+  const [subnet, address] = [prefix && parseCidr(`${prefix.addr}/${prefix.len}`), parseAddress(actual)]
+  return subnet && address?.family === subnet.family ? containsAddress(subnet, address) : undefined
+}
+
+function actualOf({ meta, ct, payload }: Key, { from, to, saddr, daddr }: Packet): string | undefined {
   if (ct?.key === 'state') return 'new'
   if (payload?.field === 'protocol') return 'tcp'
+  if (payload?.protocol === 'ip') return { saddr, daddr }[payload.field ?? '']
   return { iifname: from, iif: from, oifname: to, oif: to, l4proto: 'tcp', nfproto: 'ipv4' }[meta?.key ?? '']
 }
 
