@@ -1,11 +1,11 @@
 // What a node reports in its description about failing routes and its memory. The node judges, so a report changes rarely.
 
-/** A route whose requests keep getting 5xx at the node's proxy. */
+/** A route whose requests keep getting 5xx, or no answer, at the node's proxy. */
 export interface FailingRoute {
   /** as in the access log */
   readonly Route: string
   readonly Service: string
-  /** of the last such answer */
+  /** of the last such answer; CLIENT_LEFT if there is none */
   readonly Status: number
   /** of the recent requests; approximate, because the node reports it again only after a large change */
   readonly Percent: number

@@ -63,6 +63,8 @@ t.test('a route that keeps answering 5xx is one problem of its service, for thos
   await c.scale('shop_web', 0)
   t.same(ofWeb(), [], 'stopped on purpose')
   await c.scale('shop_web', 1)
+  await report(c, 'n1', { FailingRoutes: [{ ...failing, Status: 499 }] })
+  t.match(ofWeb(), [{ Summary: /^shop_web does not answer$/, Cause: /answers no request/, Command: /--status 499/ }])
   await report(c, 'n1', { FailingRoutes: [] })
   await c.takeDown('n2')
   t.same(ofWeb(), [], 'what a lost node has said is outdated')

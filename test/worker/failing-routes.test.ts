@@ -1,7 +1,9 @@
 // Which series of answers make a route count as failing, and which end that.
 
 import t from 'tap'
-import { FailingRoutes, ROUTE_LOOK_MS } from '../../src/worker/proxy/failing-routes.ts'
+import { FailingRoutes, ROUTE_LOOK_MS, type Silence, silenceAfter } from '../../src/worker/proxy/failing-routes.ts'
+
+const NO_REQUEST: Silence = { answers: 0, givenUp: 0 }
 
 /** `look` takes the good and the bad answers of each period, and returns the percentage that is reported after each; 0: none. */
 function route(service = 'web') {
@@ -14,7 +16,11 @@ function route(service = 'web') {
         [2, good],
         [5, bad],
       ])
-      failing.observe([{ route: 'http://a.test', service, requests, lastError: 502 }], nowMs, nowMs)
+      failing.observe(
+        [{ route: 'http://a.test', service, requests, lastError: 502, silence: NO_REQUEST }],
+        nowMs,
+        nowMs,
+      )
       return failing.report[0]?.Percent ?? 0
     })
   return { failing, look }
@@ -59,4 +65,39 @@ t.test('a route with a request a minute is reported too, and ends with good answ
     t.same(minutes(7, 0, 1).slice(3), [0, 100, 100, 100])
     t.same(minutes(6, good, 0), [100, 100, 100, 100, 0, 0])
   }
+})
+
+type Request = Parameters<typeof silenceAfter>[1]
+const ANSWERED: Request = { status: 200, durationMs: 5, isForwarded: true }
+const REDIRECTED: Request = { status: 308, durationMs: 0, isForwarded: false }
+const left = (count: number, durationMs = 3_000): readonly Request[] =>
+  Array.from({ length: count }, () => ({ status: 499, durationMs, isForwarded: true }))
+
+/** The status that is reported after each period; 0: none. */
+function statuses(periods: number, requestsOf: (period: number) => readonly Request[]): readonly number[] {
+  const failing = new FailingRoutes()
+  let silence = NO_REQUEST
+  return Array.from({ length: periods }, (_, period) => {
+    silence = requestsOf(period).reduce(silenceAfter, silence)
+    const totals = { route: 'http://a.test', service: 'web', requests: new Map(), lastError: 0, silence }
+    failing.observe([totals], period * ROUTE_LOOK_MS, 0)
+    return failing.report[0]?.Status ?? 0
+  })
+}
+
+t.test('a route whose clients all give up is reported until its service answers', async (t) => {
+  t.same(
+    statuses(8, (period) => (period === 0 || period === 7 ? [ANSWERED] : [...left(3), REDIRECTED])),
+    [0, 0, 0, 0, 0, 499, 499, 0],
+  )
+})
+
+t.test('clients that leave a working route raise no alarm', async (t) => {
+  const never = (what: string, requestsOf: (period: number) => readonly Request[]) =>
+    t.same(new Set(statuses(100, requestsOf)), new Set([0]), what)
+  never('most give up, and more each time', (period) => [ANSWERED, ...left(10 + period)])
+  never('an answer every 40 s', (period) => (period % 4 === 0 ? [ANSWERED] : left(50)))
+  never('nine in a row', (period) => (period % 10 === 0 ? [ANSWERED] : left(1)))
+  never('only long polls', () => left(20, 25_000))
+  never('only cancelled requests', () => left(20, 200))
 })

@@ -1,5 +1,6 @@
-// Joins what the nodes report about routes that keep answering with 5xx.
+// Joins what the nodes report about routes that keep answering with 5xx, or hang.
 
+import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import type { RouteErrorsJson } from '../../api/http/route-json.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
@@ -39,5 +40,7 @@ export function routeErrors(view: StoreView): ReadonlyMap<string, readonly Route
 }
 
 export function routeErrorsText({ route, json: { Status, Percent, Nodes } }: RouteErrors): string {
+  if (Status === CLIENT_LEFT)
+    return `${route} answers no request on ${someOf(Nodes, NAMED_NODES)} before its client gives up`
   return `${route} answers ${Percent < 100 ? `about ${Percent} % of its` : 'all'} requests with ${Status} on ${someOf(Nodes, NAMED_NODES)}`
 }

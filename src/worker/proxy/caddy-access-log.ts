@@ -1,7 +1,7 @@
 // What Caddy writes about each request, and how to read it. Caddy writes to files and limits their size itself, so it
 // waits neither for swarmd nor for the engine.
 
-import type { AccessEntry } from '../../api/http/access-log.ts'
+import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
@@ -55,7 +55,6 @@ export interface LoggedRequest extends Partial<Record<keyof typeof APPENDED | 'u
   readonly request: Partial<Record<'client_ip' | 'method' | 'host' | 'uri' | 'proto', unknown>>
 }
 
-const CLIENT_LEFT = 499
 const MAX_TEXT = 2_048
 const MAX_SECONDS = 1e11
 

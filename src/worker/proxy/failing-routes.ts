@@ -1,5 +1,7 @@
-// Decides from the counts of this node's proxy which routes keep answering with 5xx. A few errors, and a short outage, are no news.
+// Decides from the counts of this node's proxy which routes keep answering with 5xx, or hang. A few errors, and a short outage, are no
+// news.
 
+import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { FailingRoute } from '../../api/node-troubles.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -11,6 +13,15 @@ export interface RouteTotals {
   /** by the first digit of the status */
   readonly requests: ReadonlyMap<number, number>
   readonly lastError: number
+  readonly silence: Silence
+}
+
+/** Clients give up on working routes too, so only a series without any answer counts. */
+export interface Silence {
+  /** how often the service has answered */
+  readonly answers: number
+  /** the requests that were given up since its last answer */
+  readonly givenUp: number
 }
 
 export const ROUTE_LOOK_MS = 10_000
@@ -23,6 +34,8 @@ const RECOVERY = { errors: 5, ms: 2 * ROUTE_LOOK_MS } as const
 /** Without requests, nobody knows whether a route still fails. */
 const SILENCE_MS = 5 * 60_000
 const NEWS_PERCENT = 20
+/** A client that leaves earlier has changed its mind. One that leaves later may have sent a long poll. */
+const GIVE_UP_MS = { least: 900, most: 20_000 } as const
 
 /** The requests between two looks. */
 interface Period {
@@ -51,9 +64,27 @@ export class FailingRoutes {
     for (const counts of all.filter(({ service }) => service !== '')) {
       const key = `${counts.route} ${counts.service}`
       next.set(key, nextTrack(this.#tracks.get(key), counts, nowMs, wallMs))
+      const { answers, givenUp } = counts.silence
+      if (givenUp === 0) continue
+      // Each answer begins a new track.
+      const series = `${key} ${answers}`
+      const asErrors = { ...counts, requests: new Map([[5, givenUp]]), lastError: CLIENT_LEFT }
+      next.set(series, nextTrack(this.#tracks.get(series), asErrors, nowMs, wallMs))
     }
     this.#tracks = next
   }
+}
+
+/** @param isForwarded false: the proxy has not asked a task, as for a redirect */
+export function silenceAfter(
+  before: Silence,
+  request: { readonly status: number; readonly durationMs: number; readonly isForwarded: boolean },
+): Silence {
+  const { status, durationMs, isForwarded } = request
+  if (!isForwarded) return before
+  if (status !== CLIENT_LEFT) return { answers: before.answers + 1, givenUp: 0 }
+  const hasGivenUp = durationMs >= GIVE_UP_MS.least && durationMs < GIVE_UP_MS.most
+  return hasGivenUp ? { ...before, givenUp: before.givenUp + 1 } : before
 }
 
 function nextTrack(known: Track | undefined, counts: RouteTotals, nowMs: number, wallMs: number): Track {
@@ -81,7 +112,7 @@ function nextTrack(known: Track | undefined, counts: RouteTotals, nowMs: number,
   }
   const bad = periods.filter(isBad)
   const sum = sumOf(periods.filter(({ atMs }) => atMs >= bad[0]!.atMs))
-  const areMany = sum.errors >= FAILING.errors || sum.errors === sum.requests
+  const areMany = sum.errors >= FAILING.errors || (sum.errors === sum.requests && counts.lastError !== CLIENT_LEFT)
   if (!failing && !(bad.length >= FAILING.periods && areMany && isBad(sum))) return { total, periods }
   const fresh: FailingRoute = {
     Route: counts.route,

@@ -7,7 +7,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import { Histogram } from '../../lib/histogram.ts'
 import type { Log } from '../../lib/log.ts'
 import { type LoggedRequest, parseLogLine, statusOf } from './caddy-access-log.ts'
-import { FailingRoutes, ROUTE_LOOK_MS } from './failing-routes.ts'
+import { FailingRoutes, ROUTE_LOOK_MS, type Silence, silenceAfter } from './failing-routes.ts'
 import { RollingLog } from './rolling-log.ts'
 
 export interface RequestCounterOptions {
@@ -30,6 +30,7 @@ export interface RouteCounts {
   readonly durations: Histogram
   /** the status of the last 5xx answer; 0 without one */
   lastError: number
+  silence: Silence
 }
 
 const POLL_MS = 1_000
@@ -106,7 +107,9 @@ export class RequestCounter {
     const digit = Math.min(Math.max(Math.floor(status / 100), 1), 5)
     counts.requests.set(digit, (counts.requests.get(digit) ?? 0) + 1)
     if (digit === 5) counts.lastError = status
-    if (status !== SWITCHED) counts.durations.observe(logged.duration * 1e3)
+    const durationMs = logged.duration * 1e3
+    counts.silence = silenceAfter(counts.silence, { status, durationMs, isForwarded: Boolean(logged.upstream) })
+    if (status !== SWITCHED) counts.durations.observe(durationMs)
   }
 
   #countsOf(route: string, service: string): RouteCounts {
@@ -117,6 +120,7 @@ export class RequestCounter {
       requests: new Map(),
       durations: new Histogram(),
       lastError: 0,
+      silence: { answers: 0, givenUp: 0 },
     }
     this.#counts.set(key, counts)
     return counts
