@@ -176,6 +176,7 @@ export class Agent {
       }),
       hasAttachments: () => !this.attachments().every(isStoppedAttachment),
       onChange: () => this.#describer.changed(),
+      store: (description) => this.#writer.add([{ kind: 'engine', description }]),
       onDoubt: () => this.#describer.refresh(),
     })
     this.#describer = new NodeDescriber({
@@ -435,6 +436,7 @@ export class Agent {
   #restore(known: WorkerState, tasks: TaskManager): void {
     this.#assignments.restore(known.assigned)
     this.#previousSessionId = known.sessionId
+    this.#engine.restore(known.engine)
     for (const task of this.#assignments.tasks())
       if (!isAttachment(task)) tasks.assign(task, known.statuses.get(task.id))
   }

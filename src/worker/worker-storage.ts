@@ -3,6 +3,7 @@
 
 import type { Assigned, AssignedKey, ManagerAddress } from '../api/dispatcher.ts'
 import type { TaskStatus } from '../api/objects.ts'
+import type { NodeDescription } from '../api/spec.ts'
 import { decode, encode } from '../lib/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 
@@ -16,6 +17,8 @@ export interface WorkerState {
   readonly statuses: ReadonlyMap<string, KnownStatus>
   readonly managers: readonly ManagerAddress[]
   readonly sessionId: string
+  /** the engine's last description, with its problem if it had one */
+  readonly engine?: NodeDescription
 }
 
 export type WorkerChange =
@@ -25,6 +28,7 @@ export type WorkerChange =
   | { readonly kind: 'status'; readonly taskId: string; readonly known: KnownStatus }
   | { readonly kind: 'managers'; readonly managers: readonly ManagerAddress[] }
   | { readonly kind: 'session'; readonly sessionId: string }
+  | { readonly kind: 'engine'; readonly description: NodeDescription }
 
 /**
  * Stores the worker's state. LevelWorkerStorage and MemoryWorkerStorage implement this interface; both pass
@@ -41,6 +45,8 @@ export interface WorkerStorage {
 }
 
 const WORKER_FORMAT = 1
+/** Older versions refuse a key of another form, but ignore a status that no task has. */
+const ENGINE_KEY = 'status/engine'
 
 export type RecordChange =
   | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array }
@@ -67,6 +73,8 @@ function recordsOf(change: WorkerChange): readonly RecordChange[] {
       return [put('managers', change.managers)]
     case 'session':
       return [put('session', change.sessionId)]
+    case 'engine':
+      return [put(ENGINE_KEY, change.description)]
   }
 }
 
@@ -76,15 +84,17 @@ export function fromRecords(records: Iterable<readonly [key: string, value: Uint
   const statuses = new Map<string, KnownStatus>()
   let managers: readonly ManagerAddress[] = []
   let sessionId = ''
+  let engine: NodeDescription | undefined
   for (const [key, bytes] of records) {
     const value = unwrap(key, bytes)
     if (key.startsWith('assigned/')) assigned.push(value as Assigned)
+    else if (key === ENGINE_KEY) engine = value as NodeDescription
     else if (key.startsWith('status/')) statuses.set(key.slice('status/'.length), value as KnownStatus)
     else if (key === 'managers') managers = value as readonly ManagerAddress[]
     else if (key === 'session') sessionId = value as string
     else throw unknownFormat(key)
   }
-  return { assigned, statuses, managers, sessionId }
+  return { assigned, statuses, managers, sessionId, ...(engine && { engine }) }
 }
 
 /**

@@ -53,6 +53,18 @@ t.test('a node that reboots is listed only when its time is over', async (t) => 
   t.same(listed(c, later(c, 10_000)), ['warning node-down: node n1 is down'])
 })
 
+t.test('a stop of swarmd does not hide that its engine does not answer', async (t) => {
+  const c = await started(t)
+  const outage = (EngineOutage: 'containers-stay' | 'no-containers') =>
+    c.changeNode('n1', ({ description }) => ({ description: { ...description, EngineOutage, EngineProblem: 'gone' } }))
+  await c.changeNode('n1', () => ({ awayUntil: formatTime(c.clock.wallMs() + MINUTE_MS) }))
+  await outage('containers-stay')
+  t.match(listed(c), [/^critical node-fault: node n1 has a Docker Engine that does not answer/])
+  await outage('no-containers')
+  await c.takeDown('n1')
+  t.same(listed(c), ['warning node-down: node n1 has a Docker Engine that does not answer, so it is down'])
+})
+
 t.test(
   'a node that a restored cluster waits for is listed, unlike one that an election has made unknown',
   async (t) => {

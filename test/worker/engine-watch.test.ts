@@ -92,3 +92,50 @@ t.test('a task from a leader that knows nothing of the outage is rejected', asyn
   t.same([m1.state('a'), m1.state('b')], ['running', 'rejected'])
   await stop()
 })
+
+t.test('a worker that restarts during an outage reports it at once, and watches what lives on', async (t) => {
+  for (const fault of ['stop', 'freeze']) {
+    const { clock, engine, m1, outage, status, startAgent, stop } = await worker(SERVER)
+    if (fault === 'stop') engine.goDown({ liveRestore: true })
+    else engine.freeze()
+    await clock.advance(LONG_MS)
+    await stop()
+    const next = startAgent([m1])
+    await clock.advance(6_000)
+    t.match(m1.heardOf('hello')[1]?.description, { Hostname: 'host1', EngineProblem: /./ }, fault)
+    await clock.advance(LONG_MS)
+    t.same([status().state, status().error], ['running', ''])
+    next.executor.runs = () => false
+    await clock.advance(2_000)
+    t.same([status().state, outage()], ['failed', 'no-containers'])
+    if (fault === 'stop') engine.goUp()
+    else engine.thaw()
+    await clock.advance(LONG_MS)
+    t.same([engine.containers()[0]?.state, outage()], ['exited', undefined])
+    await next.stop()
+  }
+})
+
+t.test('a worker that starts shortly before its engine raises no problem', async (t) => {
+  const { clock, engine, m1, outage, status, startAgent, stop } = await worker(SERVER)
+  await stop()
+  engine.goDown({ liveRestore: true })
+  const next = startAgent([m1])
+  await clock.advance(OUTAGE_MS - 3_000)
+  engine.goUp()
+  await clock.advance(LONG_MS)
+  t.same([status().state, outage()], ['running', undefined])
+  t.notOk([...m1.heardOf('hello'), ...m1.heardOf('describe')].some(({ description }) => description.EngineProblem))
+  await next.stop()
+})
+
+t.test('a worker that finds neither its engine nor a container stays silent, so that its node is down', async (t) => {
+  const { clock, engine, m1, startAgent, stop } = await worker(SERVER)
+  await stop()
+  engine.goDown()
+  const next = startAgent([m1])
+  next.executor.runs = () => undefined
+  await clock.advance(LONG_MS)
+  t.equal(m1.heardOf('hello').length, 1)
+  await next.stop()
+})

@@ -33,10 +33,11 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
 const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
-  // What an absent node has last said is outdated.
-  const present = view.list('node').filter((node) => node.status.state !== 'down' && !isAway(node, nowMs))
-  const faults = present.flatMap((node) =>
-    Object.entries(FAULTS).flatMap(([part, faultOf]) => {
+  // What an absent node has last said is outdated. But a stop of swarmd does not mend its engine.
+  const up = view.list('node').filter((node) => node.status.state !== 'down')
+  const present = up.filter((node) => !isAway(node, nowMs))
+  const faults = up.flatMap((node) =>
+    Object.entries(isAway(node, nowMs) ? { engine } : FAULTS).flatMap(([part, faultOf]) => {
       const fault = faultOf(node, nowMs, view)
       if (!fault) return []
       const Summary = `node ${node.description.Hostname || node.id} ${fault.Summary}`

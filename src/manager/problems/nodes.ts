@@ -58,7 +58,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
   const managers = nodes.filter(({ manager }) => manager)
   const reached = managers.filter((node) => !isUnreachable(node, facts)).length
   return nodes.flatMap((node) => {
-    if (isAway(node, facts.nowMs)) return []
+    if (isAway(node, facts.nowMs) && !runsNothing(node.description)) return []
     if (node.manager && isUnreachable(node, facts))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
     const isPromoted = node.spec.Role === 'manager' && !node.manager && node.status.state === 'ready'
