@@ -9,7 +9,7 @@ import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
 import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
 
-/** What a volume is beside another one. `open`: that depends on a node that has not reported, or on a move that has not ended. */
+/** What a volume is beside another one. `open`: that depends on a node that has not reported or is away, or on a move that has not ended. */
 export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
 
 export interface Relative {
@@ -83,11 +83,22 @@ function standingOf(view: StoreView, one: Side, other: Side): Standing | undefin
 
 /** undefined if it is too early to say. */
 function prevails(view: StoreView, one: Side, other: Side): boolean | undefined {
-  if (one.lineage.branch === other.lineage.branch)
-    return isLost(view, other.volume) && contains(one.lineage, other.lineage)
+  if (one.lineage.branch === other.lineage.branch) {
+    if (!contains(one.lineage, other.lineage)) return false
+    if (isLost(view, other.volume)) return true
+    return !isLost(view, one.volume) && mayHaveRejoined(view, other.volume) ? undefined : false
+  }
   if (isUnusedSpare(other, one))
     return isLost(view, one.volume) || isUnheard(view, one.volume.nodeId) ? undefined : true
   return !isUnusedSpare(one, other) && replaces(one.lineage, other.lineage)
+}
+
+/**
+ * Whether the volume's machine may be another node by now, so that the two records describe one folder. Its former node is then down
+ * when the time for the return of its swarmd is over. A known divergence outlasts a restart.
+ */
+function mayHaveRejoined(view: StoreView, { nodeId, rivals }: Volume): boolean {
+  return rivals === undefined && view.get('node', nodeId)?.awayUntil !== undefined
 }
 
 /** A spare without a claim counts only once its parent is known to be gone: the parent may have been written to since. */
