@@ -24,7 +24,14 @@ export interface VolumeJson {
   }[]
   /** nodes on which a requested copy is not whole yet */
   readonly CopyRequests: readonly string[]
-  readonly Move?: { readonly NodeID: string; readonly Node: string; readonly Phase: string; readonly Cause: string }
+  readonly Move?: {
+    readonly NodeID: string
+    readonly Node: string
+    readonly Phase: string
+    readonly Cause: string
+    /** why the tasks may not work on that node */
+    readonly Warning?: string
+  }
   readonly Transfer?: TransferJson
   /** present while a task that returns to the volume does not run yet */
   readonly Starting?: true

@@ -80,8 +80,9 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
 
 /** Nothing repeats a user's move, and its failure stays in the record. */
 function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
-  const { problem } = volume
-  if (!problem || problem.action === 'copy' || (problem.nodeId !== '' && !isRecent(problem.at, nowMs))) return undefined
+  const { problem, move } = volume
+  if (!problem || problem.action === 'copy') return undefined
+  if (problem.nodeId !== '' && !move && !isRecent(problem.at, nowMs)) return undefined
   return {
     Kind: 'volume',
     Severity: 'warning',

@@ -1,6 +1,6 @@
 // The transactions of a move. Until the last one, the volume's valid place is the old node, and ending the move lets its tasks run there.
 
-import type { Task } from '../../api/objects.ts'
+import type { Task, Volume } from '../../api/objects.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
 import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
@@ -23,9 +23,16 @@ export function isFromCopy({ cause }: VolumeMove): boolean {
   return cause === 'failover' || cause === 'recovery'
 }
 
-/** Begins a move, or changes its phase. */
+/** Begins a move, or changes its phase. The failure of the last attempt stays, because this one may fail too. */
 export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
-  return group.map((volume) => updated(volume, { move, problem: undefined }))
+  return group.map((volume) =>
+    updated(volume, { move, problem: isRetry({ ...volume, move }) ? volume.problem : undefined }),
+  )
+}
+
+/** Whether the volume moves, and its problem is the failure of an earlier move. */
+export function isRetry({ move, problem }: Volume): boolean {
+  return move !== undefined && !isFromCopy(move) && problem?.action === 'move' && problem.nodeId !== ''
 }
 
 /** Stops a task that has to follow its volume. Its successor waits until it can. The restart policy does not apply, because nothing has failed. */

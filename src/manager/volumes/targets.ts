@@ -35,6 +35,12 @@ export function nodeObstacle(node: Node | undefined): string {
   return node.description.VolumeProblem ?? 'its swarmd is too old to copy volumes'
 }
 
+/** The names of the ready nodes to which the node's tunnels are broken. Volumes do not travel through them, but the tasks' traffic does. */
+export function cutPeers(view: StoreView, nodeId: string): readonly string[] {
+  const ids = new Set(view.get('node', nodeId)?.dataPath?.brokenPaths?.map((path) => path.nodeId))
+  return [...ids].flatMap((id) => (view.get('node', id)?.status.state === 'ready' ? nodeName(view, id) : [])).sort()
+}
+
 /** Why the volumes cannot be copied from their node; empty if they can. */
 export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
   const [{ nodeId }] = group
@@ -121,9 +127,8 @@ function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
 }
 
 /**
- * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those without other data
- * under the name, then those with the fewest volumes and copies. A node on
- * which the last attempt has failed comes last.
+ * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those with the fewest broken tunnels, then
+ * those without other data under the name, then those with the fewest volumes and copies. A node on which the last attempt has failed comes last.
  */
 export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<string, undefined> {
   const [{ copies, problem }] = group
@@ -131,6 +136,7 @@ export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<strin
     id,
     generation: copies.find(({ nodeId }) => nodeId === id)?.generation ?? -1,
     hasFailed: Number(problem?.nodeId === id && !problem.isOfSource),
+    cuts: cutPeers(view, id).length,
     hasNamesake: Number(namesOf(group).some((name) => view.volumeAt(id, name))),
     load: view.volumesOfNode(id).length + view.volumesCopiedTo(id).length,
   }))
@@ -138,6 +144,7 @@ export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<strin
     (a, b) =>
       a.hasFailed - b.hasFailed ||
       b.generation - a.generation ||
+      a.cuts - b.cuts ||
       a.hasNamesake - b.hasNamesake ||
       a.load - b.load ||
       compareText(a.id, b.id),

@@ -38,6 +38,7 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
   }
   const query = { node: await reference(client, node), fromCopy: flags.on('from-copy') }
   const begun = await client.json<VolumeJson>('POST', `${volumePath(volume)}/move`, { query })
+  if (begun.Move?.Warning) context.stderr.write(`WARNING: ${begun.Move.Warning}: see \`${PROGRAM} status\`\n`)
   let movedMs: number | undefined
   const ended = await follow(context, flags, begun, ({ Move, Problem, Starting, NodeID }) => {
     if (Move) return Problem ? undefined : PHASES[Move.Phase]

@@ -7,14 +7,22 @@ import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { someOf } from '../../../lib/some-of.ts'
 import { wholeView } from '../../people/scoped-view.ts'
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isStarting, mayRun } from '../../tasks/slots.ts'
 import { updated } from '../../volumes/binding.ts'
-import { abandonMove, isFromCopy, withMove } from '../../volumes/moves.ts'
-import { moveObstacle, receiverObstacle, sourceObstacle, targetObstacle, targetsOf } from '../../volumes/targets.ts'
+import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves.ts'
+import {
+  cutPeers,
+  moveObstacle,
+  receiverObstacle,
+  sourceObstacle,
+  targetObstacle,
+  targetsOf,
+} from '../../volumes/targets.ts'
 import { lastUsedAt, nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import {
   groupOf,
@@ -31,6 +39,8 @@ import {
   wholeCopies,
 } from '../../volumes/volume-users.ts'
 import type { ControlContext } from '../context.ts'
+
+const NAMED_NODES = 3
 
 /** @throws {CodedError} FEATURE_LEVEL */
 export function requireVolumeRecords(view: StoreView): void {
@@ -190,7 +200,9 @@ export function volumeRenderer(
       CopiesWanted: settingsOf(view, groupOf(view, volume)).copies,
       Copies: volume.copies.map((copy) => ({ ...on(copy.nodeId), TakenAt: copy.takenAt, PauseMs: copy.pauseMs })),
       CopyRequests: volume.copyRequests.map((requested) => nodeName(view, requested)),
-      ...(move && { Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause } }),
+      ...(move && {
+        Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause, ...moveWarning(view, move.toNodeId) },
+      }),
       ...(Transfer && { Transfer }),
       ...(usersOf(view, volume).some(({ service, slot }) => view.tasksOfSlot(service.id, slot).some(isStarting)) && {
         Starting: true,
@@ -200,16 +212,25 @@ export function volumeRenderer(
       }),
       ...(WrittenAt && { WrittenAt }),
       ...(rivals && { DivergedFrom: rivals }),
-      ...(problem && {
-        Problem: {
-          Action: problem.action,
-          Message: problem.message,
-          At: problem.at,
-          Node: problem.nodeId && nodeName(view, problem.nodeId),
-        },
-      }),
+      // `volume move` takes a problem beside a move for its failure.
+      ...(problem &&
+        !isRetry(volume) && {
+          Problem: {
+            Action: problem.action,
+            Message: problem.message,
+            At: problem.at,
+            Node: problem.nodeId && nodeName(view, problem.nodeId),
+          },
+        }),
     }
   }
+}
+
+function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: string } {
+  const peers = cutPeers(view, toNodeId)
+  if (peers.length === 0) return {}
+  const tunnel = `the tunnel between node ${nodeName(view, toNodeId)} and ${someOf(peers, NAMED_NODES)}`
+  return { Warning: `${tunnel} does not work, so clients may not reach the volume's tasks there` }
 }
 
 /** The claims of a renamed service stay, in case it gets its old name back. */
