@@ -3,13 +3,16 @@
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
-import { captured, confirmed, firstLineage, granted, type Lineage } from '../../src/api/volumes/lineage.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { captured, confirmed, contains, firstLineage, granted, type Lineage } from '../../src/api/volumes/lineage.ts'
+import { formatTime, SystemClock } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { isRedundant } from '../../src/manager/control/volumes/volume-upkeep.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
+import type { CatalogVolume } from '../../src/worker/volumes/volume-catalog.ts'
 import { type MarkedVolume, VolumeMarks } from '../../src/worker/volumes/volume-marks.ts'
+import { VolumeReport } from '../../src/worker/volumes/volume-report.ts'
 import { inventory } from '../manager/support/volume-cluster.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
 
 const ORIGINAL = 'data.replaced-20260101-000000'
 const COPY = 'data.lost-20260101-000003-copy'
@@ -74,4 +77,32 @@ t.test('both stay if a container has had the kept copy', async (t) => {
 t.test("the original stays if an older swarmd has raised the copy's state beyond it", async (t) => {
   const { own, copy } = capture(true)
   t.notOk(redundant(own, { ...copy, state: own.state + 1 }).includes(ORIGINAL))
+})
+
+t.test('data whose last copy has a date from the future counts as changed, once', async (t) => {
+  const { own, copy } = capture(false)
+  const [original] = await keep(t, own, copy)
+  const now = '2998-01-01T00:00:00.000000000Z'
+  const settled = await marks.settle(original, now)
+  t.same([settled?.stillAt, contains(copy, settled!)], [now, false])
+  t.same(await marks.settle(original, now), settled)
+})
+
+t.test('a last write in the future becomes the present, when the clock has run steadily', async (t) => {
+  const { own, copy } = capture(true)
+  const [{ directory }] = await keep(t, own, copy)
+  const clock = new VirtualClock()
+  const report = new VolumeReport({ containers: { written: async () => new Set() }, marks, clock })
+  const writtenAt = async (): Promise<string | undefined> => {
+    const lineage = await marks.read({ name: 'data', directory, isKept: false })
+    const found: CatalogVolume = { ...inventory({ lineage }).volumes[0]!, directory }
+    const [volume] = await report.withLineages([found], { kind: 'list', maxSizeAgeMs: 1 })
+    return volume?.lineage?.writtenAt
+  }
+  t.equal(await writtenAt(), FAR_AHEAD)
+  await clock.advance(600_000)
+  const now = formatTime(clock.wallMs())
+  t.equal(await writtenAt(), now)
+  await clock.advance(600_000)
+  t.equal(await writtenAt(), now)
 })

@@ -4,6 +4,7 @@ import type { Volume } from '../../api/objects.ts'
 import { labelWarnings } from '../../api/settings/warnings.ts'
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { divergenceText } from './choice-texts.ts'
 import { rivalsOf } from './lines.ts'
@@ -33,9 +34,9 @@ export function volumeProblems(view: StoreView, volume: Volume, nowMs: number): 
 export function hasOutdatedCopy(view: StoreView, volume: Volume, nowMs: number): boolean {
   if (volume.copies.length === 0 || isLost(view, volume)) return false
   const group = groupOf(view, volume)
-  const [newest] = wholeCopies(group)
+  const agesMs = wholeCopies(group).map(({ takenAt }) => ageMs(parseTime(takenAt), nowMs))
   const { copies, maxAgeMs } = settingsOf(view, group)
-  return copies > 0 && newest !== undefined && nowMs - parseTime(newest.takenAt) > maxAgeMs
+  return copies > 0 && agesMs.length > 0 && Math.min(...agesMs) > maxAgeMs
 }
 
 /** What `swarmctl why` says about a volume. */

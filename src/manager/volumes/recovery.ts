@@ -6,7 +6,7 @@ import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
+import { ageMs, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { replicas } from '../tasks/service-settings.ts'
 import { fencedWithinMs } from './fence.ts'
@@ -57,7 +57,8 @@ export function takeoverOf(
     return never(`\`swarmctl volume use ${volumeReference(view, kept)}\` starts on newer data than the copy has`)
   const holder = view.get('node', nodeId)
   const lostMs = holder ? parseTime(holder.downSince || holder.meta.updatedAt) : context.nowMs
-  if (lostMs - parseTime(copy.takenAt) > maxAgeMs) return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
+  if (ageAtLossMs(copy, lostMs, context.nowMs) > maxAgeMs)
+    return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
   if (!holder) return { kind: 'due', atMs: context.nowMs, copy }
   // What has kept the copy's node away, such as a power cut, may keep the holder away just as long.
   const returns = [parseTime(target.readySince ?? ''), context.leadsSinceMs ?? 0]
@@ -70,6 +71,12 @@ export function takeoverOf(
 
 export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
   return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId, true))
+}
+
+/** If only one of the two dates lies in the future, they come from different clocks. The copy is then at most as old as it is now. */
+function ageAtLossMs({ takenAt }: VolumeCopy, lostMs: number, nowMs: number): number {
+  const takenMs = parseTime(takenAt)
+  return isFromTheFuture(takenMs, nowMs) === isFromTheFuture(lostMs, nowMs) ? lostMs - takenMs : ageMs(takenMs, nowMs)
 }
 
 /** A history that a restore has ended may have set the volume itself aside. */

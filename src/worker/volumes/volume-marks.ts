@@ -9,6 +9,7 @@ import { type Clock, parseTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import type { Random } from '../../lib/random.ts'
 import { setAside } from '../../lib/set-aside.ts'
+import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
 import { textIn } from './directories.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import { hasChangedSince } from './recent-files.ts'
@@ -67,7 +68,11 @@ export class VolumeMarks {
   /** Notices writes since the last copy that no task has made. Call it before anybody concludes that other data has all writes. */
   settle(volume: MarkedVolume, stillAt: string): Promise<Lineage | undefined> {
     return this.update(volume, async (lineage) => {
-      const isChanged = lineage.stillAt !== '' && (await hasChangedSince(volume.directory, parseTime(lineage.stillAt)))
+      if (lineage.stillAt === '') return lineage
+      const sinceMs = parseTime(lineage.stillAt)
+      // No write is later than a date from the future, so such a date proves nothing.
+      const isChanged =
+        sinceMs > parseTime(stillAt) + CLOCKS_DIFFER_MS || (await hasChangedSince(volume.directory, sinceMs))
       return isChanged ? { ...changed(lineage), stillAt } : lineage
     })
   }

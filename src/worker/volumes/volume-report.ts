@@ -4,6 +4,7 @@ import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { confirmed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { FoundVolume, Order } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime, parseTime } from '../../lib/clock.ts'
+import { CLOCKS_DIFFER_MS, SteadyTime } from '../../lib/steady-time.ts'
 import { bytesChangedSince, lastChangeSince } from './recent-files.ts'
 import type { CatalogVolume } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
@@ -14,9 +15,11 @@ import { VolumeSizes } from './volume-sizes.ts'
 const BUSY_MS = 300_000
 /** The leader waits 15 s for the whole list. */
 const MEASURE_WITHIN_MS = 5_000
+/** A machine that starts with a date in the past has usually corrected it by then. */
+const BELIEVED_AFTER_MS = 300_000
 
 export interface ReportOptions {
-  readonly containers: VolumeContainers
+  readonly containers: Pick<VolumeContainers, 'written'>
   readonly marks: VolumeMarks
   readonly clock: Clock
 }
@@ -24,10 +27,12 @@ export interface ReportOptions {
 export class VolumeReport {
   readonly #options: ReportOptions
   readonly #sizes: VolumeSizes
+  readonly #time: SteadyTime
 
   constructor(options: ReportOptions) {
     this.#options = options
     this.#sizes = new VolumeSizes(options.clock)
+    this.#time = new SteadyTime(options.clock)
   }
 
   async withLineages(found: readonly CatalogVolume[], order: Order<'list'>): Promise<readonly CatalogVolume[]> {
@@ -41,6 +46,9 @@ export class VolumeReport {
       const marked = markedOf(volume)
       if (lineage && written.has(volume.name))
         lineage = await marks.update(marked, (own) => confirmed(own, history, at))
+      // The true time is unknown. Data that seems newer than it is needs a user's choice, which is the safe side.
+      if (lineage && this.#isFromTheFuture(parseTime(lineage.writtenAt)) && this.#time.provesAge(BELIEVED_AFTER_MS))
+        lineage = await marks.update(marked, (own) => ({ ...own, writtenAt: at }))
       if (lineage && maxSizeAgeMs === 0 && marked.isKept) lineage = await marks.settle(marked, at)
       volumes.push({ ...volume, lineage })
     }
@@ -86,11 +94,15 @@ export class VolumeReport {
   async #withLastWrite(volume: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
     const { directory, lineage } = volume
     const lastMs = lineage && (await lastChangeSince(directory, parseTime(lineage.writtenAt) || 0, signal))
-    if (!lineage || lastMs === undefined) return lineage
+    if (!lineage || lastMs === undefined || this.#isFromTheFuture(lastMs)) return lineage
     const writtenAt = formatTime(Math.ceil(lastMs))
     return this.#options.marks.update(markedOf(volume), (own) =>
       own.writtenAt < writtenAt ? { ...own, writtenAt } : own,
     )
+  }
+
+  #isFromTheFuture(dateMs: number): boolean {
+    return dateMs > this.#options.clock.wallMs() + CLOCKS_DIFFER_MS
   }
 }
 

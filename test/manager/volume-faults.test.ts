@@ -1,0 +1,113 @@
+// Volumes on machines that half work: moves that keep failing, broken tunnels, lost identities and wrong clocks.
+
+import t from 'tap'
+import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
+import { formatTime } from '../../src/lib/clock.ts'
+import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
+import { updated } from '../../src/manager/volumes/binding.ts'
+import { abandonMove, completeMove, withMove } from '../../src/manager/volumes/moves.ts'
+import { hasOutdatedCopy } from '../../src/manager/volumes/problems.ts'
+import { takeoverOf } from '../../src/manager/volumes/recovery.ts'
+import { QUIET_REPORT } from '../sim/simulated-data-plane.ts'
+import { listed } from './support/problem-watch.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
+import { COPIED, DATA, keep, places, random, record, report, spec, start } from './support/volume-cluster.ts'
+
+const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
+
+const shown = (c: SmallCluster) => volumeRenderer(c.store, () => undefined, c.clock.wallMs())(record(c))
+
+/** The swarmd of n1 has stopped, and n2 reports the volume of n1. */
+async function foundTwice(): Promise<SmallCluster> {
+  const c = await start(spec([DATA]), { featureLevel: 11, volumesStay: true })
+  const lineage = granted(firstLineage('data', 's1'), { serviceName: 'db', slot: 1 }, '')
+  await report(c, 'n1', { lineage })
+  await setAway(c, true)
+  await report(c, 'n2', { lineage })
+  await keep(c)
+  return c
+}
+
+const setAway = (c: SmallCluster, isAway: boolean) =>
+  c.changeNode('n1', () => ({ awayUntil: isAway ? formatTime(c.clock.wallMs() + 60_000) : undefined }) as object)
+const ofVolumes = (c: SmallCluster) => listed(c).filter((line) => line.includes(' volume: '))
+
+t.test('the volume of a machine that has joined again has not diverged from itself', async (t) => {
+  const c = await foundTwice()
+  t.same([ofVolumes(c), record(c).rivals], [[], undefined])
+  await c.takeDown('n1')
+  await keep(c)
+  t.same([await places(c), ofVolumes(c), c.store.list('volume').length], ['n2', [], 1])
+})
+
+t.test('the volume of a clone has diverged when the original returns, and stays so during a restart', async (t) => {
+  const c = await foundTwice()
+  for (const isAway of [false, true]) {
+    await setAway(c, isAway)
+    await keep(c)
+    t.same(ofVolumes(c), ['critical volume: volume data has diverged'])
+  }
+})
+
+t.test('a failed move stays listed during its retry, until that succeeds', async (t) => {
+  const c = await start(spec([DATA]))
+  const unmoved = (afterMs = 0) =>
+    listed(c, { nowMs: c.clock.wallMs() + afterMs }).filter((line) => line.includes('could not move')).length
+  await report(c, 'n1', {})
+  await c.setAvailability('n1', 'drain')
+  await keep(c)
+  await c.write(abandonMove(c.store, [record(c)], record(c).move!, 'no space', c.clock.wallMs()))
+  t.match([unmoved(), shown(c).Problem], [1, { Message: /no space/ }])
+  await c.clock.advance(31_000)
+  await keep(c)
+  const move = { ...record(c).move!, phase: 'stopping' } as const
+  t.same([move.cause, unmoved(), unmoved(2 * HOUR_MS)], ['drain', 1, 1])
+  t.equal(shown(c).Problem, undefined, 'a waiting command would take it for the result')
+  await c.write(withMove([record(c)], move))
+  t.equal(unmoved(), 1)
+  await c.write(completeMove(c.store, [record(c)], move, new Map(), { nowMs: c.clock.wallMs(), random }))
+  t.equal(unmoved(), 0)
+})
+
+t.test('a drain avoids a node with broken tunnels, and a move to it has a warning', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', {})
+  const cut = (id: string, ...peers: readonly string[]) =>
+    c.changeNode(id, () => ({
+      dataPath: { ...QUIET_REPORT, brokenPaths: peers.map((nodeId) => ({ nodeId, mtu: 0, encrypted: false })) },
+    }))
+  await cut('n2', 'n1', 'n3')
+  await c.setAvailability('n1', 'drain')
+  await keep(c)
+  t.same([shown(c).Move?.Node, shown(c).Move?.Warning], ['n3', undefined])
+  await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'copying' }))
+  t.match(shown(c).Move, { Warning: /^the tunnel between node n2 and n1, n3 does not work/ })
+})
+
+t.test('a date from the future neither keeps a copy fresh, nor makes it too old', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', {})
+  const nowMs = c.clock.wallMs()
+  const copied = (...offsetsMs: readonly number[]) => {
+    const takenAts = offsetsMs.map((offsetMs) => formatTime(nowMs + offsetMs))
+    const copies = takenAts.map((takenAt, at) => ({ nodeId: `n${at + 2}`, generation: 1, takenAt, pauseMs: 0 }))
+    return c.write([updated(record(c), { copies })])
+  }
+  await copied(YEAR_MS)
+  t.ok(hasOutdatedCopy(c.store, record(c), nowMs))
+  await copied(YEAR_MS, 0)
+  t.notOk(hasOutdatedCopy(c.store, record(c), nowMs))
+  await c.takeDown('n1')
+  for (const [takenMs, lostMs, kind] of [
+    [YEAR_MS, 0, 'never'],
+    [0, YEAR_MS, 'due'],
+    [-HOUR_MS, YEAR_MS, 'never'],
+    [YEAR_MS, YEAR_MS, 'due'],
+    [YEAR_MS, YEAR_MS + HOUR_MS, 'never'],
+  ] as const) {
+    await copied(takenMs)
+    await c.changeNode('n1', () => ({ downSince: formatTime(nowMs + lostMs) }))
+    t.equal(takeoverOf(c.store, [record(c)], { nowMs }).kind, kind, `copied at ${takenMs}, lost at ${lostMs}`)
+  }
+})
