@@ -144,6 +144,35 @@ t.test('a backup from the future neither displaces new ones nor makes one due', 
   t.equal(await after('2027-01-02T06', '2027-01-02T12'), '20270102T06 20270102T12')
 })
 
+t.test(
+  'a deletion of logs that a clock ahead has dated holds for the tasks of its time, and no later ones',
+  async (t) => {
+    const clock = new VirtualClock()
+    const files = new Map<string, Buffer>()
+    const engine = new SimulatedLogs()
+    const lifeWith = async (taskIds: readonly string[], act?: (keeper: LogKeeper) => Promise<unknown>) => {
+      const life = new AbortController()
+      const parts = { executor: engine, safeguards: engine, pressure: () => [], clock, log: silentLog }
+      const keeper = new LogKeeper({ ...parts, folder: memoryFolder(files, async () => {}) })
+      void keeper.run(life.signal)
+      keeper.set({ sizeBytes: 2 ** 20, ageMs: 7 * DAY_MS })
+      engine.lines.set(taskIds.at(-1)!, [logLine(clock.wallMs(), 'hello')])
+      keeper.onList(
+        taskIds.map((id) => containerOf(id, 'exited')),
+        (id) => aTask(id, 'web'),
+      )
+      await clock.advance(HOUR_MS)
+      if (act) await clock.wait(act(keeper), HOUR_MS)
+      life.abort()
+      return [...keeper.shelf.logs.keys()]
+    }
+    clock.setAhead(YEAR_MS)
+    t.same(await lifeWith(['t1'], (keeper) => keeper.delete('web')), [])
+    clock.setAhead(-YEAR_MS)
+    t.same(await lifeWith(['t1', 't2']), ['t2'])
+  },
+)
+
 t.test('a clock that is ahead deletes no kept log, also at a start; a right one does', async (t) => {
   const clock = new VirtualClock()
   const files = new Map<string, Buffer>()

@@ -168,9 +168,11 @@ export class LogKeeper {
     const { safeguards, clock } = this.#options
     await sleep(clock, READER_WAIT_MS, this.#loaded.signal)
     if (!this.#running) throw new Error('it cannot read its kept logs: see the log of its swarmd')
-    const count = await this.shelf.delete(serviceName, clock.wallMs())
-    for (const origin of await safeguards.held())
-      if (origin.serviceName === serviceName) await safeguards.release(origin.taskId)
+    const held = (await safeguards.held()).filter((origin) => origin.serviceName === serviceName)
+    const present = [...this.#entries.values()].filter(({ origin }) => !origin || origin.serviceName === serviceName)
+    const taskIds = this.#isListed ? [...present, ...held].map(({ taskId }) => taskId) : undefined
+    const count = await this.shelf.delete(serviceName, clock.wallMs(), taskIds)
+    for (const { taskId } of held) await safeguards.release(taskId)
     return count
   }
 
@@ -262,7 +264,7 @@ export class LogKeeper {
     if (!origin) return
     const pack = async (chunks: AsyncIterable<Uint8Array>) => {
       const packer = new LogPacker(taskRoomBytes(bounds))
-      const deletedUs = this.shelf.deletedUntilUs(origin.serviceName)
+      const deletedUs = this.shelf.deletedUntilUs(origin)
       for await (const frames of framesOf(chunks)) {
         for (const frame of frames.filter(({ stream }) => isLine(stream))) {
           entry.opened.abort()

@@ -1,7 +1,7 @@
 // The kept logs of a node: their files, and an index of them in memory. Changes take turns, so the index says what the folder holds.
 
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
-import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
+import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
 import type { Frame } from '../../api/logs/log-frames.ts'
 import { parseChecked, withChecksum } from '../../lib/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -13,9 +13,15 @@ import type { LogFolder } from './log-folder.ts'
 
 const DELETIONS_FILE = 'deletions.json'
 
+/**
+ * `taskIds`: the tasks that had lines then; undefined if that is unknown. Later tasks keep their logs, also if a clock that was ahead has
+ * dated the deletion.
+ */
+type Deletion = readonly [name: string, untilUs: number, taskIds?: readonly string[]]
+
 interface DeletionsJson {
   readonly format: 1
-  readonly services: readonly (readonly [name: string, untilUs: number])[]
+  readonly services: readonly Deletion[]
 }
 
 export class LogShelf {
@@ -24,7 +30,7 @@ export class LogShelf {
   readonly #logs = new Map<string, KeptLog>()
   readonly #turns = new Turns()
   /** When an admin deleted the logs of a service. The engine still has the same lines, and they must not come back. */
-  #deletions = new Map<string, number>()
+  #deletions = new Map<string, Deletion>()
 
   constructor(folder: LogFolder, log: Log) {
     this.#folder = folder
@@ -36,16 +42,17 @@ export class LogShelf {
     return this.#logs
   }
 
-  /** Lines of the service up to this time must not be kept. */
-  deletedUntilUs(serviceName: string): number | undefined {
-    return this.#deletions.get(serviceName)
+  /** Lines of the task up to this time must not be kept. */
+  deletedUntilUs({ serviceName, taskId }: LogOrigin): number | undefined {
+    const [, untilUs, taskIds] = this.#deletions.get(serviceName) ?? []
+    return taskIds && !taskIds.includes(taskId) ? undefined : untilUs
   }
 
   /** Reads the folder, sets aside what is damaged, and removes what a crash has left half deleted. */
   load(): Promise<void> {
     return this.#turns.take(async () => {
       const names = await this.#folder.names()
-      if (names.includes(DELETIONS_FILE)) this.#deletions = new Map(await this.#readDeletions())
+      if (names.includes(DELETIONS_FILE)) this.#deletions = byName((await this.#readDeletions()) ?? [])
       for (const name of names.filter((one) => one.endsWith(LOG_SUFFIX))) {
         const log = await readHeader(this.#folder, name).catch((error: unknown) => this.#setAside(name, error))
         if (log && this.#isDeleted(log)) await this.#folder.remove(name)
@@ -75,15 +82,20 @@ export class LogShelf {
     return this.#turns.take(() => this.#remove(evictions([...this.#logs.values()], bounds, nowMs)))
   }
 
-  /** @returns how many logs were deleted */
-  delete(serviceName: string, nowMs: number): Promise<number> {
+  /**
+   * @param taskIds the service's tasks whose lines the node has outside this shelf; undefined if that is unknown
+   * @returns how many logs were deleted
+   */
+  delete(serviceName: string, nowMs: number, taskIds: readonly string[] | undefined): Promise<number> {
     return this.#turns.take(async () => {
       const own = [...this.#logs.values()].filter(({ origin }) => origin.serviceName === serviceName)
       // The clock may have been set back since a line was written.
       const untilUs = Math.max((nowMs + 1) * 1000, ...own.map(({ blocks }) => blocks.at(-1)!.lastUs))
-      const others = [...this.#deletions].filter(([name]) => name !== serviceName)
-      const services = [...others, [serviceName, untilUs] as const].slice(-KEPT_LIMITS.deletions)
-      this.#deletions = new Map(services)
+      const others = [...this.#deletions.values()].filter(([name]) => name !== serviceName)
+      const ids = taskIds && [...new Set([...taskIds, ...own.map(({ origin }) => origin.taskId)])]
+      const deletion: Deletion = ids ? [serviceName, untilUs, ids] : [serviceName, untilUs]
+      const services = [...others, deletion].slice(-KEPT_LIMITS.deletions)
+      this.#deletions = byName(services)
       // On a full disk, only the removal makes room for the note.
       await this.#remove(own)
       const json: DeletionsJson = { format: 1, services }
@@ -112,7 +124,7 @@ export class LogShelf {
   }
 
   #isDeleted({ origin, blocks }: KeptLog): boolean {
-    return blocks[0]!.firstUs <= (this.deletedUntilUs(origin.serviceName) ?? -1)
+    return blocks[0]!.firstUs <= (this.deletedUntilUs(origin) ?? -1)
   }
 
   async #remove(logs: readonly KeptLog[]): Promise<void> {
@@ -141,4 +153,8 @@ export class LogShelf {
     await this.#folder.setAside(file).catch(() => {}) // on a full disk, the next start tries again
     return undefined
   }
+}
+
+function byName(deletions: readonly Deletion[]): Map<string, Deletion> {
+  return new Map(deletions.map((one) => [one[0], one]))
 }
