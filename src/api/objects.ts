@@ -145,6 +145,8 @@ export interface Node extends Base {
   readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
   readonly awaitedUntil?: string
+  /** The length of that wait, which begins again if a wrong clock has dated it. An older swarmd does not set it. */
+  readonly awaitedMs?: number
   /** the last history (`Cluster.history`) in which the node has reported its volumes */
   readonly surveyedIn?: string
   /**

@@ -180,6 +180,17 @@ t.test('a node that has returned after a restore is not awaited by the next lead
   await cluster.stopLeading()
 })
 
+t.test('the wait after a restore keeps its length if a wrong clock has dated it', async (t) => {
+  for (const awaitedUntil of ['2999-01-01T00:00:00.000000000Z', '1970-01-01T00:10:00.000000000Z']) {
+    const cluster = await Dispatched.start(node('w1', { awaitedUntil, awaitedMs: 600_000 }))
+    await cluster.clock.advance(590_000)
+    t.ok(cluster.store.get('node', 'w1')?.status.state === 'unknown' && isBypassed(cluster.store.get('node', 'w1')!))
+    await cluster.clock.advance(20_000)
+    t.equal(cluster.store.get('node', 'w1')?.status.state, 'down')
+    await cluster.stopLeading()
+  }
+})
+
 t.test('nodes that a restore has awaited in vain stay bypassed when they are spared', async (t) => {
   const cluster = await Dispatched.start(...IDS.map((id) => node(id)))
   await cluster.stopLeading()

@@ -61,7 +61,9 @@ t.test('a new machine becomes a new node and the only manager, and the other nod
   )
   const own = nodes.find(({ id }) => id === nodeId)
   t.match(own, { number: 6, manager: { raftId, address: '10.0.0.9:2377' }, awaitedUntil: undefined })
-  const awaited = nodes.filter(({ awaitedUntil }) => awaitedUntil === '2026-06-01T00:01:00.000000000Z')
+  const awaited = nodes.filter(
+    ({ awaitedUntil, awaitedMs }) => awaitedUntil === '2026-06-01T00:01:00.000000000Z' && awaitedMs === 60_000,
+  )
   t.same(
     awaited.map(({ id }) => id),
     ['m1', 'm2', 'w1'],

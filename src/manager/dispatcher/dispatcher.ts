@@ -437,7 +437,7 @@ export class Dispatcher {
     this.#nextImages.begins(session, hello.featureLevel)
     const address = hello.address || remoteHost
     const now = formatTime(this.#clock.wallMs())
-    const registered = ({ awaitedUntil: _returned, ...node }: Node): Node => ({
+    const registered = ({ awaitedUntil: _returned, awaitedMs: _waited, ...node }: Node): Node => ({
       ...withDataPath(this.#view, withLevel(node, hello.featureLevel), hello.dataPath),
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,

@@ -9,6 +9,7 @@ import type { Node } from '../../api/objects.ts'
 import type { AwakeClock, Stall } from '../../lib/awake-clock.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
+import { startOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import type { Liveness } from './liveness.ts'
@@ -55,8 +56,7 @@ export class NodeWatch {
     this.#bypassAtMs = nowMs + returnMs(heartbeatMs())
     this.#stall = clock.stalls.at(-1)
     const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
-    for (const { id, awaitedUntil } of nodes)
-      liveness.expected(id, nowMs, awaitedUntil ? parseTime(awaitedUntil) - clock.wallMs() : 0)
+    for (const node of nodes) liveness.expected(node.id, nowMs, awaitedForMs(node, clock.wallMs()))
     this.#trustsSinceMs = isLarge() ? nowMs : undefined
     this.#doubt(isLarge() ? neverTrusted(view) : nodes.map(({ id }) => id))
   }
@@ -94,7 +94,7 @@ export class NodeWatch {
     this.#bypassAtMs = Infinity
     for (const nodeId of liveness.expectedNodes())
       write(nodeId, (node) =>
-        liveness.isExpected(nodeId) && parseTime(node.awaitedUntil ?? '') > clock.wallMs()
+        liveness.isExpected(nodeId) && awaitedForMs(node, clock.wallMs()) > 0
           ? withState(node, 'unknown', AWAITED_AND_BYPASSED)
           : undefined,
       )
@@ -158,6 +158,14 @@ export class NodeWatch {
       if (!sessions.has(nodeId)) liveness.again(nodeId, clock.nowMs())
     })
   }
+}
+
+/** How long a restore still waits for the node. */
+function awaitedForMs({ awaitedUntil, awaitedMs }: Node, nowMs: number): number {
+  if (!awaitedUntil) return 0
+  const untilMs = parseTime(awaitedUntil)
+  if (awaitedMs === undefined) return untilMs - nowMs
+  return startOfWatch(untilMs - awaitedMs, awaitedMs, { nowMs, steadySinceMs: nowMs }) + awaitedMs - nowMs
 }
 
 /** One of the managers is probably lost. A schedule waits for the reports of unknown nodes, before it calls a run unfinished. */

@@ -119,7 +119,11 @@ function awaiting(store: Store, { host, wallMs, awaitNodesMs }: RestoreOptions, 
     .list('node')
     .filter(({ id, status }) => id !== ownId && status.state !== 'down' && status.address !== host)
   return others.map(
-    (node): Change => ({ kind: 'update', object: { ...node, awaitedUntil }, expectedVersion: node.meta.version }),
+    (node): Change => ({
+      kind: 'update',
+      object: { ...node, awaitedUntil, awaitedMs: awaitNodesMs },
+      expectedVersion: node.meta.version,
+    }),
   )
 }
 
