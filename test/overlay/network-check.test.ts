@@ -295,3 +295,10 @@ t.test('a task that waits for its restart is not a network failure', async (t) =
   ])
   t.match(said('running'), [/is UDP 4789 let through both ways\?$/])
 })
+
+t.test('the probes follow the MTU of the own link too, as the overlays do', async (t) => {
+  const state = { ...STATE, peers: new Map([...STATE.peers, ['n1', peer(1, { mtu: 1400 })]]) }
+  const request = { networkIds: ['ingress'], managers: [] }
+  const spaces = planProbes({ request, state, locals: [], namespace: NAMESPACE })
+  t.same(new Set(spaces.at(-1)?.targets.map(({ mtu }) => mtu)), new Set([1350]))
+})

@@ -49,7 +49,8 @@ export function planProbes({ request, state, locals, namespace }: ProbePlanInput
   const spaces: ProbeSpace[] = [
     { namespace: '', targets: [...peers.map(hostTarget), ...managerTargets(request, self.nodeId)] },
   ]
-  const mtuOf = (network: Parameters<typeof overlayMtu>[0]) => overlayMtu(network, underlayMtu(peers), self.address)
+  const mtuOf = (network: Parameters<typeof overlayMtu>[0]) =>
+    overlayMtu(network, underlayMtu(state.peers.values()), self.address)
   if (gateway && wanted(gateway.id)) {
     const mtu = mtuOf(gateway)
     const targets = peers.flatMap((peer) => {
