@@ -44,10 +44,10 @@ export interface AccessQuery {
   readonly follow: boolean
 }
 
-/** Worker and leader each keep this many in memory. */
 /** The status of a request whose client has left before the answer. */
 export const CLIENT_LEFT = 499
 
+/** Worker and leader each keep this many in memory. */
 export const MAX_TAIL = 10_000
 
 /** Parses `404`, `5xx` and `400-403`, separated by commas. @throws {ValueError} */
