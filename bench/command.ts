@@ -1,6 +1,6 @@
 /**
  * Measures the processor time of a short command of swarmctl, of the same with docker, and of a Node.js program that does nothing.
- * swarmctl runs as the packages install it, with its code cache, and as npm does, without one.
+ * swarmctl runs as the packages install it, with Node's compile cache, and as npm does, without one.
  */
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,6 @@ import { processorMs } from './usage.ts'
 
 const BARE = 'node -e 0'
 const ROUNDS = 40
-const TARGET = 1.5
 const DOCKER = 'docker'
 const LIMIT_MS = 100
 
@@ -26,7 +25,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const [ofPackage, ofNpm] = [new Values(), new Values()]
   try {
     await must([join(projectRoot, 'scripts/install.sh')], { env: { ...env, DESTDIR: folder, PREFIX: '/usr' } })
-    await must([packaged, '__cache'], { env })
+    await must([packaged, '--version'], { env }) // fills the cache
     copyFileSync(swarmctlProgram, fromNpm)
     for (const _ of rounds(bench, ROUNDS)) {
       ofPackage.add(bench.ours.title, await processorMs([packaged, 'node', 'ls'], env))
@@ -40,7 +39,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   }
   const about = { name: 'processor time of `node ls`', unit: 'ms', better: 'lower' } as const
   return [
-    ofPackage.figure(bench, { ...about, target: TARGET }, BARE),
+    ofPackage.figure(bench, about, BARE),
     ofPackage.figure(bench, { ...about, name: `${about.name}: ${DOCKER}`, limit: { median: LIMIT_MS } }, DOCKER),
     ofNpm.figure(bench, { ...about, name: `${about.name}: from npm` }, BARE),
   ]

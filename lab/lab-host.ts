@@ -47,6 +47,8 @@ const STOP_MS = 90_000
 
 export const swarmdProgram = join(projectRoot, 'dist/swarmd.mjs')
 export const swarmctlProgram = join(projectRoot, 'dist/swarmctl.mjs')
+/** Runs `swarmctlProgram` with Node's compile cache, as the installed command does. */
+export const swarmctlLauncher = join(projectRoot, 'dist/swarmctl-launcher.cjs')
 
 export class LabHost {
   readonly plan: HostPlan
@@ -286,7 +288,7 @@ export class LabHost {
 
   /** Runs `swarmctl` with this host's `swarmd`. */
   swarmctl(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
-    const argv = [productNode, swarmctlProgram, ...args]
+    const argv = [productNode, swarmctlLauncher, ...args]
     return run(argv, { ...options, env: { ...this.clientEnv('swarmd'), ...options.env } })
   }
 

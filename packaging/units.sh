@@ -13,8 +13,7 @@ start_units() {
   systemctl restart swarmd.service || echo "swarmd did not start: see \"journalctl -u swarmd\"." >&2
 }
 
-# The compiled code of swarmctl, which only this machine's processor can make. Without it, commands only start slower.
-make_cache() { NODE_OPTIONS='' /usr/bin/swarmctl __cache || :; }
+# Released versions wrote this file when they were installed, and no package owns it.
 remove_cache() { rm -f /usr/libexec/swarmctl/swarmctl.cache*; }
 
 # Programs of "make install" come first in PATH, and its units hide those of the package: they would run the old version for ever.

@@ -78,18 +78,14 @@ printf %s "$pending" >>"$manifest"
 [ ! -f dist/node ] || place_program node <dist/node
 for addon in dist/classic-level-*.node; do place 755 "$libexec/${addon#dist/}" <"$addon"; done
 for program in swarmctl swarmd swarmd-net; do
-  # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle-program.mjs.
+  # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle.mjs.
   sed "1s|.*|#!$node --|" "dist/$program.mjs" | place_program "$program.mjs"
   [ ! -f "dist/$program.mjs.LEGAL.txt" ] || place 644 "$libexec/$program.mjs.LEGAL.txt" <"dist/$program.mjs.LEGAL.txt"
 done
 sed "1s|.*|#!$node --|" dist/swarmctl-launcher.cjs | place 755 "$libexec/swarmctl-launcher.cjs"
 link ../libexec/swarmctl/swarmctl-launcher.cjs "$prefix/bin/swarmctl"
 for program in swarmd swarmd-net; do link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"; done
-rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt # of a released version
-if [ -z "$dest" ]; then # a package makes it when it is installed
-  note "$libexec/swarmctl.cache"
-  NODE_OPTIONS='' "$prefix/bin/swarmctl" __cache || :
-fi
+rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt "$dest$libexec"/swarmctl.cache* # of released versions
 
 complete() { # SHELL TARGET
   local script

@@ -39,6 +39,13 @@ t.test('swarmctl starts with its launcher', async (t) => {
   t.equal(realpathSync(installed('bin/swarmctl')), realpathSync(installed('libexec/swarmctl/swarmctl-launcher.cjs')))
 })
 
+t.test('an upgrade removes the cache file of a released version', async (t) => {
+  const cache = installed('libexec/swarmctl/swarmctl.cache')
+  writeFileSync(cache, '')
+  await run('install.sh')
+  t.notOk(existsSync(cache))
+})
+
 t.test('man pages describe every command and option', async (t) => {
   const commands = await Promise.all(
     groups.map(async ({ name, load }) => (await load()).map((command) => `${name} ${command.name}`)),

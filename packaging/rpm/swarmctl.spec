@@ -32,7 +32,7 @@ cp -a %{tree}/. %{buildroot}
 replace_local_install
 if [ "$1" = 1 ] && has_systemd; then systemctl enable $sockets swarmd.service; fi
 start_units
-make_cache
+remove_cache
 
 %preun
 @UNITS@
@@ -40,7 +40,6 @@ if [ "$1" = 0 ]; then
   refuse_in_swarm
   ! has_systemd || systemctl disable $sockets swarmd.service
   stop_units
-  remove_cache
 fi
 
 %postun

@@ -1,7 +1,6 @@
 // Entry point of `swarmctl`, the command line of a cluster.
 
 import { errorCode, errorMessage } from '../lib/errors.ts'
-import { lazyOutput } from './line/lazy-output.ts'
 import { run, type Streams } from './run.ts'
 
 let exitCodeWithoutReader: number | undefined
@@ -18,8 +17,8 @@ const streams: Streams = {
   get stdin() {
     return process.stdin
   },
-  stdout: lazyOutput(1, () => process.stdout.on('error', onOutputError)),
-  stderr: lazyOutput(2, () => process.stderr.on('error', onOutputError)),
+  stdout: process.stdout.on('error', onOutputError),
+  stderr: process.stderr.on('error', onOutputError),
   endWithReader: (exitCode) => {
     exitCodeWithoutReader = exitCode
   },

@@ -68,6 +68,8 @@ async function execute(
   if (globals.flags.on('version')) return void streams.stdout.write(`${PROGRAM} version ${VERSION}\n`)
   if (first === undefined) return void streams.stderr.write(rootHelp())
   if (first === 'help') return await help(rest, streams)
+  // The scripts of released packages call it.
+  if (first === '__cache') return
   if (first === '__manual') return void streams.stdout.write(await manual())
   if (first === '__complete') {
     const { complete } = await import('./complete.ts')

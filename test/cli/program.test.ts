@@ -1,15 +1,13 @@
-// The finished program dist/swarmctl.mjs. Its large commands are packed, see scripts/cli-plugins.mjs.
+// The finished program dist/swarmctl.mjs, and its launcher.
 
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { swarmctlProgram } from '../../lab/lab-host.ts'
-import { run } from '../../lab/run.ts'
+import { swarmctlLauncher, swarmctlProgram } from '../../lab/lab-host.ts'
+import { productNode } from '../../lab/product-node.ts'
+import { must, run } from '../../lab/run.ts'
 import { swarmctl } from './compose-run.ts'
-
-/** Node reads this much code in about 5 ms. */
-const MAX_UNPACKED = 300_000
 
 const folder = mkdtempSync(join(tmpdir(), 'program-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
@@ -25,10 +23,21 @@ t.test('a copy of the program runs alone and through a link, with every command'
   }
 })
 
-t.test('every command starts fast, because the code outside the packed parts is small', async (t) => {
-  const unpacked = readFileSync(swarmctlProgram, 'utf8').replace(/^\/\/[\w+/=]+$/gm, '')
-  t.ok(
-    unpacked.length < MAX_UNPACKED,
-    `${unpacked.length} bytes: shorten CORE or CLI_UNPACKED in scripts/cli-plugins.mjs`,
-  )
+t.test('`__cache`, which the scripts of released packages call, succeeds in silence', async (t) => {
+  const argv = [process.execPath, swarmctlLauncher, '__cache']
+  t.same(await run(argv, { env: { HOME: join(folder, 'missing') } }), { code: 0, stdout: '', stderr: '' })
+})
+
+const hasCompileCache = (await must([productNode, '-p', '"enableCompileCache" in require("node:module")'])) === 'true\n'
+
+t.test('the compile cache lies only in a home that no other user can change', { skip: !hasCompileCache }, async (t) => {
+  const filesAfterStart = async (prepare: (home: string) => void): Promise<readonly string[]> => {
+    const home = mkdtempSync(join(folder, 'home-'))
+    prepare(home)
+    t.match(await must([productNode, swarmctlLauncher, '--version'], { env: { HOME: home } }), /^swarmctl version/)
+    return readdirSync(home, { recursive: true, encoding: 'utf8' })
+  }
+  t.match((await filesAfterStart(() => {})).join('\n'), /^\.cache\/swarmctl\/.+\/.+$/m)
+  t.same(await filesAfterStart((home) => chmodSync(home, 0o770)), [], 'the group may write')
+  if (process.getuid?.() === 0) t.same(await filesAfterStart((home) => chownSync(home, 65534, 0)), [], 'another owner')
 })

@@ -10,8 +10,9 @@ import { PROGRAM } from '../line/program.ts'
 import type { Address } from './address.ts'
 import { type ApiRequest, type RequestOptions, readAll } from './daemon-link.ts'
 import { changesSwarm, engineSwarmNote, isDockerEngine } from './engine-swarm.ts'
-import { Failover } from './failover.ts'
-import type { AnswerHead, WholeAnswer } from './whole-answer.ts'
+import { Failover, type WholeAnswer } from './failover.ts'
+
+type AnswerHead = Omit<WholeAnswer, 'body'>
 
 /** The highest API version that swarmctl supports. */
 export const API_VERSION = '1.55'

@@ -1,7 +1,6 @@
 // The paths of docker's contexts on this machine. The folder of a context is named after the SHA-256 of the context's
 // name.
 
-import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 
 /** The field of a context's metadata that lists the addresses of all managers. The docker CLI keeps fields that it does not know. */
@@ -17,4 +16,6 @@ export function contextTlsFolder(directory: string, name: string): string {
   return join(directory, 'contexts', 'tls', hashed(name), 'docker')
 }
 
-const hashed = (name: string): string => createHash('sha256').update(name).digest('hex')
+/** Every command loads this file, but only one with a context needs node:crypto, which is slow to load. */
+const hashed = (name: string): string =>
+  process.getBuiltinModule('node:crypto').createHash('sha256').update(name).digest('hex')

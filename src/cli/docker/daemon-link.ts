@@ -1,18 +1,15 @@
 // Sends HTTP requests to the daemon at one address, and ends those that it leaves unanswered.
 
 import { type ClientRequest, IncomingMessage, request } from 'node:http'
-import { request as requestWithTls } from 'node:https'
 import { type Duplex, Readable } from 'node:stream'
 import type { Clock } from '../../lib/clock.ts'
 import { writeExactJson } from '../../lib/exact-json.ts'
 import { limitText, STANDSTILL_MS } from '../../lib/standstill.ts'
 import type { Filters } from '../line/flags.ts'
 import type { Address } from './address.ts'
-import { bareExchange, hasBareSockets } from './bare-exchange.ts'
 import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
 import type { RequestTarget } from './dial.ts'
 import { Pulse, SILENCE_MS } from './pulse.ts'
-import { ANSWER_START, parseAnswer, type WholeAnswer } from './whole-answer.ts'
 
 export interface RequestOptions {
   readonly query?: Readonly<Record<string, string | boolean | undefined>>
@@ -36,10 +33,6 @@ export interface ApiRequest extends RequestOptions {
   readonly upgrade?: boolean
 }
 
-/** Each of them has its own connection. A command that needs more is better off with node:http, which keeps one open. */
-const BARE_READS = 8
-const CUT = 'the connection to the daemon ended within an answer'
-
 export class DaemonLink {
   readonly host: string
   readonly #address: Address
@@ -47,19 +40,17 @@ export class DaemonLink {
   readonly #clock: Clock
   readonly #pulse: Pulse
   #target: Promise<RequestTarget> | undefined
-  #bareReadsLeft: number
 
   constructor(address: Address, clock: Clock) {
     this.host = address.host
     this.#address = address
     this.#isTls = address.tls !== undefined
     this.#clock = clock
-    this.#bareReadsLeft = address.host.startsWith('unix://') && hasBareSockets() ? BARE_READS : 0
     // Pings have their own target, so that they never queue behind the requests that they watch.
     let pinged: Promise<RequestTarget> | undefined
     this.#pulse = new Pulse(clock, async (signal) => {
       pinged ??= this.#newTarget()
-      const sent = (this.#isTls ? requestWithTls : request)({ ...(await pinged), path: '/_ping', signal })
+      const sent = request({ ...(await pinged), path: '/_ping', signal })
       return new Promise((resolve, reject) => {
         sent.on('response', (response) => resolve(response.resume()))
         sent.on('error', reject).end()
@@ -67,47 +58,11 @@ export class DaemonLink {
     })
   }
 
+  /** A local socket does without dial.ts, which loads TLS and child processes. */
   async #newTarget(): Promise<RequestTarget> {
+    if (!this.#isTls && this.host.startsWith('unix://'))
+      return { socketPath: this.host.slice('unix://'.length), servername: '' }
     return (await import('./dial.ts')).requestTarget(this.#address)
-  }
-
-  /**
-   * Reads the answer to a plain GET on a local socket without node:http (see bare-exchange.ts), within the time limits of `send`.
-   * @returns undefined if the request must go through `send`
-   * @throws {ConnectionError}
-   */
-  async readBare(options: ApiRequest): Promise<WholeAnswer | undefined> {
-    const { method, path, body, signal, lasts, headers = {} } = options
-    if (this.#bareReadsLeft === 0 || method !== 'GET' || body !== undefined || signal || lasts) return undefined
-    const target = withQuery(options)
-    if (/[^!-~]/.test([target, ...Object.entries(headers).flat()].join(''))) return undefined
-    if (this.#pulse.hasStopped) throw this.#frozen()
-    this.#bareReadsLeft--
-    const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
-    const text = `GET ${target} HTTP/1.1\r\n${lines.join('')}Host: localhost\r\nConnection: close\r\n\r\n`
-    let giveUp: (error: SilenceError) => void = () => {}
-    const unwatch = this.#pulse.watch(() => giveUp(this.#frozen()))
-    const late = this.#clock.setTimer(STANDSTILL_MS, () => giveUp(this.#unanswered({ method, path })))
-    let hasBegun = false
-    const exchange = bareExchange(this.host.slice('unix://'.length), text, (piece) => {
-      this.#pulse.hear()
-      late.cancel()
-      hasBegun ||= piece.toString('latin1', 0, ANSWER_START.length) === ANSWER_START
-      return hasBegun
-    })
-    try {
-      const bytes = await new Promise<Buffer | undefined>((resolve, reject) => {
-        giveUp = reject
-        exchange.received.then(resolve, reject)
-      })
-      const answer = bytes && parseAnswer(bytes)
-      if (answer === 'cut') throw new ConnectionError(CUT)
-      return answer
-    } finally {
-      exchange.close()
-      late.cancel()
-      unwatch()
-    }
   }
 
   /**
@@ -115,7 +70,6 @@ export class DaemonLink {
    * @throws {ConnectionError}
    */
   async send(options: ApiRequest, onSending: () => void = () => {}): Promise<IncomingMessage | Duplex> {
-    this.#bareReadsLeft = 0
     this.#target ??= this.#newTarget()
     const target = await this.#target
     const { method, upgrade } = options
@@ -133,7 +87,7 @@ export class DaemonLink {
     }
     if (this.#pulse.hasStopped) throw this.#frozen()
     return new Promise((resolve, reject) => {
-      const sent = (this.#isTls ? requestWithTls : request)({
+      const sent = request({
         ...target,
         method,
         path: withQuery(options),
@@ -218,7 +172,9 @@ export async function readAll(response: IncomingMessage): Promise<string> {
   try {
     for await (const chunk of response) chunks.push(chunk as Buffer)
   } catch (error) {
-    throw error instanceof SilenceError ? error : new ConnectionError(CUT)
+    throw error instanceof SilenceError
+      ? error
+      : new ConnectionError('the connection to the daemon ended within an answer')
   }
   return Buffer.concat(chunks).toString()
 }

@@ -55,11 +55,14 @@ async function dialOne(address: Address, signal?: AbortSignal): Promise<Duplex> 
 }
 
 /** The options of an HTTP request that select the daemon. */
-export type RequestTarget = Pick<RequestOptions, 'agent' | 'host' | 'port' | 'servername' | 'socketPath'>
+export type RequestTarget = Pick<RequestOptions, 'agent' | 'host' | 'port' | 'protocol' | 'servername' | 'socketPath'>
 
+/** For a daemon that is reached over TCP or ssh. */
 export function requestTarget(address: Address): RequestTarget {
-  if (address.tls)
-    return { ...tcpTarget(address), agent: new TlsAgent({ keepAlive: true, ...tlsOptions(address.tls) }) }
+  if (address.tls) {
+    const agent = new TlsAgent({ keepAlive: true, ...tlsOptions(address.tls) })
+    return { ...tcpTarget(address), protocol: 'https:', agent }
+  }
   // Only TLS needs a server name. An empty one saves 15 ms, because Node.js does not check whether it is an IPv6
   // address.
   const servername = ''
@@ -68,7 +71,6 @@ export function requestTarget(address: Address): RequestTarget {
     const host = 'docker.example.com'
     return { host, servername, agent: new SshAgent(address, { keepAlive: true, maxSockets: MAX_SSH_CONNECTIONS }) }
   }
-  if (address.host.startsWith('unix://')) return { socketPath: address.host.slice('unix://'.length), servername }
   return { ...tcpTarget(address), servername }
 }
 

@@ -9,7 +9,11 @@ import type { Address } from './address.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
 import { type ApiRequest, DaemonLink, readAll } from './daemon-link.ts'
 import { firstAnswer } from './first-answer.ts'
-import type { WholeAnswer } from './whole-answer.ts'
+
+/** An answer that has been read to its end. */
+export interface WholeAnswer extends Pick<IncomingMessage, 'statusCode' | 'statusMessage' | 'headers'> {
+  readonly body: string
+}
 
 /** After this time without an answer, the manager must answer a ping within the same time, or another one takes its place. */
 const DOUBT_MS = 2_000
@@ -37,9 +41,6 @@ export class Failover {
 
   /** @throws {ConnectionError} */
   async read(request: ApiRequest): Promise<WholeAnswer> {
-    const [first, ...others] = this.#links
-    const bare = others.length === 0 ? await first?.readBare(request) : undefined
-    if (bare) return bare
     const response = (await this.send(request)) as IncomingMessage
     const { statusCode, statusMessage, headers } = response
     return { statusCode, statusMessage, headers, body: await readAll(response) }

@@ -1,4 +1,4 @@
-// The files of the page. scripts/bundle.mjs puts them into the packed part of this command, which no other command unpacks.
+// The files of the page. scripts/bundle.mjs puts them into the program.
 
 import { extname } from 'node:path'
 import { gzipSync } from 'node:zlib'

@@ -67,8 +67,9 @@ deb() {
     sleep 0.1
   done >missed &
   visitor=$!
+  touch /usr/libexec/swarmctl/swarmctl.cache # as a released package leaves it
   dpkg --install swarmctl_*.deb >/dev/null
-  [ -s /usr/libexec/swarmctl/swarmctl.cache ]
+  [ ! -e /usr/libexec/swarmctl/swarmctl.cache ]
   stop_swarmd
   start_swarmd
   wait_for reports_its_version
@@ -97,7 +98,6 @@ archive() {
   swarmctl-*/install.sh >/dev/null
   hash -r
   [ "$(command -v swarmctl)" = /usr/local/bin/swarmctl ]
-  [ -s /usr/local/libexec/swarmctl/swarmctl.cache ]
   deploy
   fact 'the archive runs a stack'
 

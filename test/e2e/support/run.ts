@@ -8,10 +8,8 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join, relative } from 'node:path'
 import { contained } from '../../../lab/contained.ts'
-import { swarmctlProgram } from '../../../lab/lab-host.ts'
 import { projectRoot } from '../../../lab/layout.ts'
 import { machineNode, productNode } from '../../../lab/product-node.ts'
-import { must } from '../../../lab/run.ts'
 import { bringUpSharedLab, FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE, takeDownTestLabs } from './shared-lab.ts'
 
 interface Counts {
@@ -69,7 +67,6 @@ async function main(words: readonly string[]): Promise<number> {
     console.log(`there is no end-to-end test for ${words.join(' ')}`)
     return 1
   }
-  await must([process.execPath, swarmctlProgram, '__cache']) // as a package does when it is installed
   const own = files.filter((file) => !sharesLab(file))
   const shared = files.filter(sharesLab)
   const labFirst = async (name: string) => [...(await runInLab(name, shared)), ...(await runAll(own))]
