@@ -9,6 +9,7 @@ import { STACK_LABEL } from '../api/stack-plan.ts'
 import type { Command, Context } from './command.ts'
 import { nodeNames } from './docker/node-names.ts'
 import { CliError } from './line/cli-error.ts'
+import { findCommand } from './line/find-command.ts'
 import type { Flag, LabelChoice, ObjectKind } from './line/flag.ts'
 import { Flags } from './line/flags.ts'
 import { globalFlags } from './line/global-flags.ts'
@@ -39,20 +40,16 @@ export async function complete(words: readonly string[], makeContext: (globals: 
 type Names = (kind: ObjectKind, first?: string) => Promise<readonly Candidate[]>
 
 async function candidatesFor(root: UnfinishedLine, current: string, names: Names): Promise<readonly Candidate[]> {
-  const [first, ...rest] = root.operands
-  if (first === undefined) {
+  const words = root.operands
+  if (words.length === 0) {
     return await flagsOrOperands(root, current, globalFlags, [...groups, ...topCommands].map(entry), names)
   }
-  const top = topCommands.find(({ name }) => name === first)
-  const group = groups.find(({ name }) => name === first)
-  const commands = (await group?.load()) ?? []
-  if (group && rest.length === 0) return current.startsWith('-') ? [] : commands.map(entry)
-  const command = top
-    ? await top.load()
-    : commands.find(({ name, aliases }) => name === rest[0] || aliases?.includes(rest[0]!))
-  if (!command) return []
+  const found = await findCommand(words)
+  if (found.kind === 'group' && words.length === 1 && !current.startsWith('-')) return found.commands.map(entry)
+  if (found.kind !== 'command') return []
+  const { command, path } = found
   if (command.operandChoices) return command.operandChoices.map((value) => ({ value }))
-  const line = read(top ? rest : rest.slice(1), command.flags, command.stopAtOperand ?? false)
+  const line = read(words.slice(path.length), command.flags, command.stopAtOperand ?? false)
   const operands = await operandCandidates(command, line, current, names)
   return await flagsOrOperands(line, current, command.flags, operands, names)
 }

@@ -12,6 +12,7 @@ import { ApiClient, compareVersions } from './docker/client.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
 import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './help.ts'
 import { CliError } from './line/cli-error.ts'
+import { findCommand } from './line/find-command.ts'
 import type { Environment } from './line/flag.ts'
 import type { Flags } from './line/flags.ts'
 import { globalFlags } from './line/global-flags.ts'
@@ -110,17 +111,17 @@ type Found =
  * @throws {CliError} if there is no such command; the message suggests similar names
  */
 async function find(first: string, rest: readonly string[]): Promise<Found> {
-  const top = topCommands.find(({ name }) => name === first)
-  if (top) return { kind: 'command', command: await top.load(), path: [first], commandWords: rest }
-  const group = groups.find(({ name }) => name === first)
-  if (!group) {
+  const words = [first, ...rest]
+  const found = await findCommand(words)
+  if (found.kind === 'command') return { ...found, commandWords: words.slice(found.path.length) }
+  if (found.kind === 'nothing') {
     const hint = engineHint(first, rest) ?? (await commandHint(first))
     throw new CliError(
       `${PROGRAM}: unknown command: ${PROGRAM} ${first}${hint}\n\nRun '${PROGRAM} --help' for more information`,
     )
   }
-  const [second, ...words] = rest
-  const commands = second === 'ls' && group.loadList ? [await group.loadList()] : await group.load()
+  const { group, commands } = found
+  const [second] = rest
   const groupPath = `${PROGRAM} ${group.name}`
   if (second === undefined) return { kind: 'group', help: groupHelp(group, commands), helpWanted: false }
   if (second === '--help' || second === '-h') {
@@ -128,8 +129,6 @@ async function find(first: string, rest: readonly string[]): Promise<Found> {
   }
   // a group has no flags except --help, so `parse` throws the error for an unknown flag here
   if (second.startsWith('-')) withUsage(() => parse(rest, [], {}), groupPath, `${groupPath} COMMAND`)
-  const command = commands.find(({ name, aliases }) => name === second || aliases?.includes(second))
-  if (command) return { kind: 'command', command, path: [group.name, command.name], commandWords: words }
   const hint = engineHint(first, rest) ?? commandsNear(second, commands)
   throw new CliError(
     `${PROGRAM}: unknown command: ${groupPath} ${second}${hint}\n\nUsage:  ${groupPath}\n\nRun '${groupPath} --help' for more information`,

@@ -23,6 +23,12 @@ t.test('a copy of the program runs alone and through a link, with every command'
   }
 })
 
+t.test('the program runs in a working directory that has been removed', async (t) => {
+  const script = 'mkdir "$1" && cd "$1" && rmdir "$1" && shift && exec "$@"'
+  const argv = ['sh', '-c', script, 'sh', join(folder, 'gone'), process.execPath, swarmctlProgram, 'node', 'ls', '-h']
+  t.match(await run(argv), { code: 0, stdout: /^Usage: {2}swarmctl node ls/ })
+})
+
 t.test('`__cache`, which the scripts of released packages call, succeeds in silence', async (t) => {
   const argv = [process.execPath, swarmctlLauncher, '__cache']
   t.same(await run(argv, { env: { HOME: join(folder, 'missing') } }), { code: 0, stdout: '', stderr: '' })

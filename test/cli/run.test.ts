@@ -302,6 +302,28 @@ t.test('yargs does not change the values of flags', async (t) => {
   t.same(parsed(['--', ...values]), { operands: values })
 })
 
+t.test('the rules of yargs that pflag lacks do not apply', async (t) => {
+  t.same(parsed(['--all', 'false', '-a', 'true', '007']), { all: ['true', 'true'], operands: ['false', 'true', '007'] })
+  t.same(parsed(['-e', '-an', '-ae-n', '--name="x"']), {
+    env: ['-an', '-n'],
+    all: ['true'],
+    name: ['"x"'],
+    operands: [],
+  })
+  t.throws(() => parsed(['--no-all']), /unknown flag: --no-all/)
+  t.throws(() => parsed(['--a']), /unknown flag: --a/)
+  t.throws(() => parsed(['-5']), new FlagError("unknown shorthand flag: '5' in -5"))
+  t.match(await swarmctl(['node', '--quiet=true', 'ls']), { code: 125, stderr: /^unknown flag: --quiet/ })
+  t.match(await swarmctl(['node', 'help']), { code: 1, stderr: /unknown command: swarmctl node help/ })
+})
+
+t.test('a line ends at its first mistake, or at --help', async (t) => {
+  t.throws(() => parsed(['--all=x', '--other']), /invalid argument "x" for "-a, --all" flag/)
+  t.throws(() => parsed(['--other', '--all=x']), /unknown flag: --other/)
+  t.throws(() => parsed(['--all=x', '--help']), /invalid argument "x"/)
+  t.ok(parse(['-ah', '--all=x', '--other'], flags, {}).helpWanted)
+})
+
 /** Command lines and the last request of each. */
 const REQUESTS: readonly (readonly [string, string, unknown?])[] = [
   ['network connect net1 web', 'POST /networks/net1/connect', { Container: 'web', EndpointConfig: {} }],
