@@ -1,6 +1,7 @@
 // The outgoing connection to one peer. It is dialed when there is something to send, kept open, and dialed again after
 // a loss. Messages that cannot be sent yet wait in a queue of limited size.
 
+import { backoffMs, jitteredMs } from '../lib/backoff.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../lib/clock.ts'
 import type { CloseInfo, Connection, Dialer } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
@@ -298,9 +299,8 @@ export class PeerLink {
 
   #backOff(): void {
     const { clock, random, limits } = this.#options
-    const fullMs = Math.min(limits.maxBackoffMs, limits.minBackoffMs * 2 ** Math.min(this.#failures, 20))
-    this.#failures++
-    const timer = clock.setTimer(fullMs * (0.5 + random.float() / 2), () => this.#dial())
+    const fullMs = backoffMs({ first: limits.minBackoffMs, max: limits.maxBackoffMs }, this.#failures++)
+    const timer = clock.setTimer(jitteredMs(fullMs, random), () => this.#dial())
     this.#state = { kind: 'waiting', timer }
   }
 }

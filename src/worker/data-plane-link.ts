@@ -9,6 +9,7 @@ import { DEFAULT_NODE_RANGES, type NodeRanges } from '../api/node-ranges.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { sectionOf } from '../api/resumption.ts'
 import { isTerminal } from '../api/spec.ts'
+import { backoffMs } from '../lib/backoff.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -162,7 +163,7 @@ export class DataPlaneLink {
         // Managers wait until no node sends traffic to a withdrawn end point. A node without a data plane sends none,
         // so it confirms at once.
         if (errorCode(error) === 'DATA_PLANE_UNAVAILABLE') this.#tell(session, sequence)
-        await sleep(this.#options.clock, Math.min(RETRY_MS.max, RETRY_MS.first * 2 ** failures++), signal)
+        await sleep(this.#options.clock, backoffMs(RETRY_MS, failures++), signal)
       }
     }
   }

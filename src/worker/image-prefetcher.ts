@@ -2,6 +2,7 @@
 
 import type { NextImage } from '../api/images/next-image.ts'
 import type { NextImageReport } from '../api/objects.ts'
+import { backoffMs } from '../lib/backoff.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { AssertionError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -62,10 +63,10 @@ export class ImagePrefetcher {
 
   async #run(fetch: Fetch): Promise<void> {
     const { signal } = fetch.abort
-    for (let delayMs = RETRY_MS.first; !signal.aborted; delayMs = Math.min(2 * delayMs, RETRY_MS.max)) {
+    for (let retries = 0; !signal.aborted; retries++) {
       const work = fetch.order.reportIn.length > 0 ? 'finish' : 'begin'
       if (await this.#limiter.run(work, async () => signal.aborted || this.#attempt(fetch))) return
-      await sleep(this.#options.clock, delayMs, signal)
+      await sleep(this.#options.clock, backoffMs(RETRY_MS, retries), signal)
     }
   }
 

@@ -5,6 +5,7 @@
 // If the worker cannot reach the leader that a follower has named, that follower passes the connection on.
 
 import { type ManagerAddress, returnMs } from '../api/dispatcher.ts'
+import { backoffMs, jitteredMs } from '../lib/backoff.ts'
 import type { LeaderOnly } from '../lib/connection.ts'
 import type { Random } from '../lib/random.ts'
 import type { ManagerRoute } from './dial-manager.ts'
@@ -162,9 +163,7 @@ export class ManagerPicker {
   }
 
   #pauseMs(): number {
-    const pauseMs = Math.min(this.#pausesMs.max, this.#pausesMs.first * GROWTH ** this.#attempts)
-    this.#attempts = Math.min(this.#attempts + 1, 64)
-    return pauseMs * (0.5 + this.#random.float() / 2)
+    return jitteredMs(backoffMs({ ...this.#pausesMs, growth: GROWTH }, this.#attempts++), this.#random)
   }
 
   #take(callers: readonly ManagerAddress[]): ManagerAddress | undefined {

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
+import { backoffMs } from '../lib/backoff.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import type { Connection, Dialer } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
@@ -91,11 +92,8 @@ export class StandbyKeeper {
     const { signal } = standby.stop
     for (let failures = 0; ; failures++) {
       const firstMs = Math.max(PAUSE_MS.least, this.#nodes * PAUSE_MS.perNode)
-      await sleep(
-        clock,
-        random.float() * Math.max(firstMs, Math.min(LONGEST_PAUSE_MS, firstMs * 2 ** failures)),
-        signal,
-      )
+      const pauseMs = backoffMs({ first: firstMs, max: Math.max(firstMs, LONGEST_PAUSE_MS) }, failures)
+      await sleep(clock, random.float() * pauseMs, signal)
       if (signal.aborted) return
       const connection = await dialManager(dialer, { manager, path: '/standby', isBusy: true, signal })
       if (connection instanceof CodedError) continue

@@ -9,6 +9,7 @@ import type { NextImageReport, Task, TaskStatus } from '../api/objects.ts'
 import { checksReadiness, drainTimeMs } from '../api/service-labels.ts'
 import { compareTaskStates, isTerminal } from '../api/spec.ts'
 import { realClock } from '../lib/awake-clock.ts'
+import { backoffMs, jitteredMs } from '../lib/backoff.ts'
 import { type Clock, formatTime, parseTime, type Timer } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { AssertionError, errorCode, errorMessage } from '../lib/errors.ts'
@@ -654,9 +655,7 @@ export class TaskManager implements ContainerWatcher {
       return
     }
     // The engine does not answer, or could not stop or remove the container: try again until it succeeds.
-    const cap = Math.min(RETRY_MS.max, RETRY_MS.first * 2 ** entry.failuresInRow)
-    const delayMs = cap * (0.5 + this.#options.random.float() / 2)
-    entry.failuresInRow = Math.min(entry.failuresInRow + 1, 16)
+    const delayMs = jitteredMs(backoffMs(RETRY_MS, entry.failuresInRow++), this.#options.random)
     this.#log.warn(
       { taskId: entry.taskId, step: step.kind, err: errorMessage(error) },
       'could not carry out a step of a task, will try again',

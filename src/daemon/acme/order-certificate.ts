@@ -4,6 +4,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import acme, { type Authorization, type Client, type Order } from 'acme-client'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { OrderRequest } from '../../manager/http/acme-client.ts'
@@ -48,7 +49,7 @@ export async function orderCertificate(request: OrderRequest, clock: Clock, sign
   let polls = 0
   const pause = async (): Promise<void> => {
     const { retryAfterMs } = transport
-    const delayMs = Math.max(retryAfterMs, Math.min(POLL_MS.first * 2 ** polls++, POLL_MS.max))
+    const delayMs = Math.max(retryAfterMs, backoffMs(POLL_MS, polls++))
     if (clock.nowMs() + delayMs > deadlineMs)
       throw new CodedError('ACME_UNAVAILABLE', 'the ACME server has not finished the order', {
         retryable: true,

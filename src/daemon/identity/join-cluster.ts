@@ -2,6 +2,7 @@
 // a manager whose certificate comes from that root.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
+import { backoffMs, jitteredMs } from '../../lib/backoff.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
@@ -32,7 +33,7 @@ export interface Joined {
 }
 
 const ATTEMPT_TIMEOUT_MS = 5_000
-const BACKOFF_MS = { first: 250, most: 4_000 } as const
+const BACKOFF_MS = { first: 250, max: 4_000 } as const
 /** Time limit if no address answers at all: the addresses are then probably wrong. */
 const UNANSWERED_TIMEOUT_MS = 5_000
 
@@ -61,14 +62,13 @@ export async function joinCluster(options: JoinOptions): Promise<Joined> {
       }
       return await joinAt(address, digest, keyPem, { ...options, timeoutMs }, reached)
     } catch (error) {
-      const delayMs = Math.min(BACKOFF_MS.first * 2 ** Math.floor(attempt / addresses.length), BACKOFF_MS.most)
-      const jitteredMs = delayMs * (0.5 + random.float() / 2)
+      const delayMs = jitteredMs(backoffMs(BACKOFF_MS, Math.floor(attempt / addresses.length)), random)
       answered ||= !isUnanswered(error)
       const lastMs = answered ? deadlineMs : Math.min(deadlineMs, startMs + UNANSWERED_TIMEOUT_MS)
-      const final = !mayPass(error) || clock.nowMs() + jitteredMs >= lastMs
+      const final = !mayPass(error) || clock.nowMs() + delayMs >= lastMs
       // Every address gets at least one attempt before the join fails, because another manager may accept it.
       if (final && (attempt + 1 >= addresses.length || clock.nowMs() >= deadlineMs)) throw explain(error)
-      await sleep(clock, jitteredMs, signal)
+      await sleep(clock, delayMs, signal)
       if (signal?.aborted) throw explain(error)
     }
   }

@@ -2,6 +2,7 @@
 // Renews it at once if the node's role or the cluster's root CA has changed, or if it is not valid yet, because a wrong clock has dated it.
 
 import type { NodeDescription } from '../../api/spec.ts'
+import { backoffMs, jitteredMs } from '../../lib/backoff.ts'
 import { type Clock, formatTime, sleep, untilMultipleMs } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -97,7 +98,7 @@ export class CertificateRenewer {
         if (signal.aborted) return
         this.#report(error, certificate)
       }
-      await this.#rest(backoffMs(certificate, ++failures, clock.wallMs()) * (0.5 + random.float() / 2), signal)
+      await this.#rest(jitteredMs(retryDelayMs(certificate, ++failures, clock.wallMs()), random), signal)
       this.#asked ||= isAsked
     }
   }
@@ -168,8 +169,8 @@ export class CertificateRenewer {
 }
 
 /** At most a tenth of the certificate's life, so that short-lived certificates do not expire between two attempts. */
-function backoffMs(certificate: NodeCertificate, failures: number, wallMs: number): number {
+function retryDelayMs(certificate: NodeCertificate, failures: number, wallMs: number): number {
   const tenthMs = Math.max((certificate.expiresMs - certificate.issuedMs) / 10, BACKOFF_MS.first)
   const mostMs = isValidAt(certificate, wallMs) ? BACKOFF_MS.most : BACKOFF_MS.invalid
-  return Math.min(BACKOFF_MS.first * 2 ** Math.min(failures - 1, 20), mostMs, tenthMs)
+  return backoffMs({ first: BACKOFF_MS.first, max: Math.min(mostMs, tenthMs) }, failures - 1)
 }

@@ -6,6 +6,7 @@
 import { MAX_SECRET_BYTES } from '../../api/object-checks.ts'
 import type { Secret, Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -121,7 +122,8 @@ export class DriverSecrets {
     const { view, drivers, clock } = this.#options
     if (!drivers) throw new CodedError('SECRET_DRIVER', 'this manager has no plugins')
     const deadlineMs = clock.nowMs() + PATIENCE_MS
-    for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max)) {
+    for (let retries = 0; ; retries++) {
+      const pauseMs = backoffMs(PAUSE_MS, retries)
       const secret = view.get('secret', secretId)
       const task = view.get('task', taskId)
       signal.throwIfAborted()

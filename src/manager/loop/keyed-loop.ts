@@ -3,6 +3,7 @@
 // are retried or shown to the user.
 
 import { AwakeClock, realClock } from '../../lib/awake-clock.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -30,8 +31,7 @@ export interface KeyedLoopOptions {
  * loops together stay well below that.
  */
 const MAX_IN_FLIGHT = 256
-const BACKOFF_MIN_MS = 20
-const BACKOFF_MAX_MS = 5_000
+const RETRY_MS = { first: 20, max: 5_000 }
 /** After an error that is not retryable, the key is tried again after this time, or earlier if an event concerns it. */
 const QUARANTINE_MS = 60_000
 /** After this many failures in a row, a race with other changes is an unlikely cause, so the user is shown a problem. */
@@ -239,8 +239,7 @@ export class KeyedLoop {
     }
     this.#again.delete(key)
     const { clock, random } = this.#options
-    const backoffMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** Math.min(failures, 16))
-    this.#wakeAt(key, clock.wallMs() + backoffMs * (0.5 + random.float()))
+    this.#wakeAt(key, clock.wallMs() + backoffMs(RETRY_MS, failures) * (0.5 + random.float()))
   }
 
   #quarantine(key: string, problem: Problem, error: unknown): void {

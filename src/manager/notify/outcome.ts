@@ -2,9 +2,10 @@
 
 import { LASTING_FAILURES, type Outcome } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import type { SendResult } from './sender.ts'
 
-const FIRST_RETRY_MS = 10_000
+const RETRY_MS = { first: 10_000, max: Infinity }
 const LONGEST_RETRY_AFTER_MS = 3_600_000
 
 /** Returns the stored outcome itself if the attempt adds nothing to it, so that a steady channel causes no writes. */
@@ -30,8 +31,8 @@ export function nextOutcome({ type, outcome }: Channel, result: SendResult, wall
  */
 export function waitMs({ type, periodMs, outcome }: Channel, sinceAttemptMs: number, wallMs: number): number {
   const { failures = 0, retryAtMs = 0 } = outcome ?? {}
-  const backOffMs = FIRST_RETRY_MS * 2 ** (failures - 1)
-  const pauseMs = failures === 0 ? periodMs : type === 'heartbeat' ? Math.min(periodMs, backOffMs) : backOffMs
+  const retryMs = backoffMs(RETRY_MS, failures - 1)
+  const pauseMs = failures === 0 ? periodMs : type === 'heartbeat' ? Math.min(periodMs, retryMs) : retryMs
   // A longer time comes from a clock that was wrong.
   const askedMs = retryAtMs - wallMs > LONGEST_RETRY_AFTER_MS ? 0 : retryAtMs - wallMs
   return Math.max(0, pauseMs - sinceAttemptMs, askedMs)

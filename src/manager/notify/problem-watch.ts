@@ -3,11 +3,12 @@
 
 import { createHash } from 'node:crypto'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 
 /** How long a problem must last before it is told, and be gone before its end is told. */
 export const SETTLE_MS = 30_000
-/** A problem that returns must be gone twice as long each time, up to 16 minutes. */
-const MOST_DOUBLINGS = 5
+/** A problem that returns must be gone twice as long each time. */
+const CALM_MS = { first: SETTLE_MS, max: 16 * 60_000 }
 /** After this time without it, a problem's returns are forgotten. */
 const MEMORY_MS = 3_600_000
 /** A leader that has hardly looked, because it stood still, knows nothing about the time between. */
@@ -91,7 +92,7 @@ export class ProblemWatch {
 }
 
 function calmMs({ returns }: Sighting): number {
-  return SETTLE_MS * 2 ** Math.min(returns, MOST_DOUBLINGS)
+  return backoffMs(CALM_MS, returns)
 }
 
 function seenAgain(before: Sighting | undefined, problem: ProblemJson, stepMs: number): Sighting {

@@ -7,6 +7,7 @@
 import type { Service, Task } from '../../api/objects.ts'
 import { restartMaxDelayMs } from '../../api/service-labels.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { restartSettings } from './service-settings.ts'
 
@@ -37,8 +38,8 @@ export function restartDelayMs(service: Service, task: Task, failures: number, f
   if (failures <= PATIENCE || maxAttempts > 0) return delayMs
   const limitMs = restartMaxDelayMs(service.spec.Labels)
   const stepMs = Math.max(delayMs, LEAST_STEP_MS)
-  const backoffMs = Math.min(stepMs * 2 ** Math.min(failures - PATIENCE, 30), limitMs)
-  return Math.max(delayMs, Math.round(backoffMs * (1 - JITTER * fraction)))
+  const fullMs = backoffMs({ first: stepMs, max: limitMs }, failures - PATIENCE)
+  return Math.max(delayMs, Math.round(fullMs * (1 - JITTER * fraction)))
 }
 
 /**

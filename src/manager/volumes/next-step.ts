@@ -2,6 +2,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
@@ -186,7 +187,7 @@ function refusals(view: StoreView, group: VolumeGroup, targets: readonly string[
 function copyRetryMs(problem: VolumeProblem | undefined, everyMs: number, maxPauseMs: number): number {
   const { count = 0, maxPauseMs: limitMs } = problem?.overrun ?? {}
   if (count === 0) return Math.min(everyMs, 2 * RETRY_MS)
-  return limitMs === maxPauseMs ? Math.min(OVERRUN_RETRY_MS.first * 2 ** (count - 1), OVERRUN_RETRY_MS.max) : 0
+  return limitMs === maxPauseMs ? backoffMs(OVERRUN_RETRY_MS, count - 1) : 0
 }
 
 function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeStep {

@@ -4,6 +4,7 @@
 
 import { type DataPlaneReport, dataPlaneKey } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -51,8 +52,7 @@ const POLL_MS = 50
  * swarmd-net is still ending.
  */
 const START_AGAIN_MS = 3000
-const RETRY_MIN_MS = 200
-const RETRY_MAX_MS = 5000
+const RETRY_MS = { first: 200, max: 5000 }
 /**
  * `drained` first waits until all changes are sent, but at most this time. One of the changes may keep new connections
  * away from the task.
@@ -132,7 +132,7 @@ export class NetClient implements DataPlane, WitnessControl {
         const unavailable = errorCode(error) === 'DATA_PLANE_UNAVAILABLE'
         // a swarmd-net that is being replaced answers again soon, so it is not reported as down
         if (unavailable || !(await this.#answersSoon(stop))) notify(downReport(error))
-        await sleep(clock, unavailable ? UNAVAILABLE_RETRY_MS : RETRY_MIN_MS, stop)
+        await sleep(clock, unavailable ? UNAVAILABLE_RETRY_MS : RETRY_MS.first, stop)
       }
     }
   }
@@ -241,7 +241,7 @@ export class NetClient implements DataPlane, WitnessControl {
   async #send(): Promise<void> {
     const { clock, log, socketPath, engine } = this.#options
     let waiters: Waiter[] = []
-    let pauseMs = RETRY_MIN_MS
+    let failures = 0
     const take = (): DesiredChange | undefined => {
       waiters.push(...this.#waiters)
       this.#waiters = []
@@ -259,7 +259,7 @@ export class NetClient implements DataPlane, WitnessControl {
         this.#syncedPid = pid
         for (const { resolve } of waiters) resolve()
         waiters = []
-        pauseMs = RETRY_MIN_MS
+        failures = 0
         if (this.#pending.length === 0) return
       } catch (error) {
         this.#syncedPid = 0
@@ -274,8 +274,7 @@ export class NetClient implements DataPlane, WitnessControl {
         }
         if (code === 'DATA_PLANE_RESYNC') continue
         log.warn({ code, reason: errorMessage(error) }, 'could not send the desired state to swarmd-net')
-        await sleep(clock, pauseMs, this.#closed.signal)
-        pauseMs = Math.min(2 * pauseMs, RETRY_MAX_MS)
+        await sleep(clock, backoffMs(RETRY_MS, failures++), this.#closed.signal)
       }
     }
   }

@@ -3,6 +3,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
 import type { EntryMap } from './entry.ts'
@@ -57,7 +58,7 @@ const HOST_LOSS = /^delete (?:table|chain|rule|set|element|counter) inet (\S+)/
 
 /** @param failures how often in a row the monitor ended soon after its start */
 export function restartDelayMs(failures: number): number {
-  return Math.min(RESTART_MS * 2 ** Math.max(0, failures - 1), RESTART_MAX_MS)
+  return backoffMs(RESTART_MS, Math.max(0, failures - 1))
 }
 
 export interface WatcherOptions {
@@ -96,8 +97,7 @@ const SETTLE_MS = 30
  * some time to reload all its rules.
  */
 const FIREWALL_SETTLE_MS = 1000
-const RESTART_MS = 2000
-const RESTART_MAX_MS = 300_000
+const RESTART_MS = { first: 2000, max: 300_000 }
 /** A monitor that ends sooner after its start counts as failed. */
 const LIFE_MIN_MS = 10_000
 const REASON_LENGTH = 500

@@ -2,6 +2,7 @@
 // dies, the other starts it again, so that clients can always connect to the sockets.
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -34,8 +35,7 @@ export const PING_EVERY_MS = 5000
 const SILENCE_MAX_MS = 20_000
 /** If the server process ends after at least this time, it is restarted at once. After shorter runs, the pauses between restarts grow. */
 const LONG_LIFE_MS = 10_000
-const RESTART_PAUSE_MIN_MS = 50
-const RESTART_PAUSE_MAX_MS = 5000
+const RESTART_PAUSE_MS = { first: 50, max: 5000 }
 
 export class Holder {
   readonly #options: HolderOptions
@@ -208,8 +208,7 @@ export class Holder {
       return
     }
     if (clock.nowMs() - this.#startedMs >= LONG_LIFE_MS) this.#failures = 0
-    const pauseMs =
-      this.#failures === 0 ? 0 : Math.min(RESTART_PAUSE_MIN_MS * 2 ** this.#failures, RESTART_PAUSE_MAX_MS)
+    const pauseMs = this.#failures === 0 ? 0 : backoffMs(RESTART_PAUSE_MS, this.#failures)
     this.#failures++
     clock.setTimer(pauseMs, () => this.startServer())
   }

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Peer } from '../../api/data-plane.ts'
 import { completeRanges, halvesOf } from '../../api/node-ranges.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -44,8 +45,7 @@ export interface EncryptionOptions {
 }
 
 const ROTATION_POLL_MS = 1000
-const RESTART_DELAY_MS = 200
-const RESTART_DELAY_MAX_MS = 10_000
+const RESTART_DELAY_MS = { first: 200, max: 10_000 }
 const SLOTS: readonly Slot[] = ['a', 'b']
 
 export class Encryption {
@@ -204,8 +204,7 @@ export class Encryption {
   #ended(device: string): void {
     if (this.#closed) return
     this.#options.log.warn({ device }, 'wireguard-go ended')
-    this.#wakeAfter(Math.min(RESTART_DELAY_MS * 2 ** this.#restarts, RESTART_DELAY_MAX_MS))
-    this.#restarts++
+    this.#wakeAfter(backoffMs(RESTART_DELAY_MS, this.#restarts++))
   }
 
   /** Changes devices, peers and routes to match the plan. Must be called through `#turns`, so that calls never overlap. */
@@ -222,7 +221,7 @@ export class Encryption {
       if (done.length === 0) this.#restarts = 0
     } catch (error) {
       this.#failure = errorMessage(error)
-      this.#wakeAfter(RESTART_DELAY_MAX_MS)
+      this.#wakeAfter(RESTART_DELAY_MS.max)
       if (before !== this.#failure)
         this.#options.log.error({ error: this.#failure }, 'could not configure the WireGuard tunnels')
     }

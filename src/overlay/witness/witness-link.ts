@@ -8,6 +8,7 @@ import {
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
 import type { Testimony } from '../../api/witness.ts'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { decode, encode } from '../../lib/codec.ts'
 import { type Connection, type Dialer, isUnreachable } from '../../lib/connection.ts'
@@ -59,7 +60,7 @@ export class WitnessLink {
       } catch (error) {
         log.debug({ address: manager.address, reason: errorMessage(error) }, 'the witness could not reach a manager')
       }
-      await sleep(clock, Math.min(PAUSE_MS.max, PAUSE_MS.first * PAUSE_MS.growth ** this.#failures++), signal)
+      await sleep(clock, backoffMs(PAUSE_MS, this.#failures++), signal)
     }
   }
 

@@ -2,6 +2,7 @@
 // missed events do not matter. Each container is inspected by one request at a time, so that the last reported state is also the newest.
 
 import type { Readable } from 'node:stream'
+import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
@@ -74,11 +75,11 @@ export class ContainerTracker {
 
   /** Runs until `signal` aborts. @throws {CodedError} ENGINE_TOO_OLD */
   async watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
-    let pauseMs = RECONNECT_MS.first
+    let failures = 0
     while (!signal.aborted) {
       try {
         await this.#follow(watcher, signal, () => {
-          pauseMs = RECONNECT_MS.first
+          failures = 0
         })
       } catch (error) {
         if (signal.aborted) return
@@ -88,8 +89,7 @@ export class ContainerTracker {
       }
       this.#signalCheck = undefined
       this.#engine.forget()
-      await sleep(this.#clock, pauseMs, signal)
-      pauseMs = Math.min(RECONNECT_MS.max, pauseMs * 2)
+      await sleep(this.#clock, backoffMs(RECONNECT_MS, failures++), signal)
     }
   }
 
@@ -171,7 +171,7 @@ export class ContainerTracker {
         return undefined
       }
       this.#known.set(containerId, { container, seen })
-      if (!this.#checkLooks.has(containerId)) this.#followChecks(containerId, CHECK_LOOK_MS.first)
+      if (!this.#checkLooks.has(containerId)) this.#followChecks(containerId, 0)
       return container
     } catch (error) {
       if (!isEngineError(error, 404)) throw error
@@ -180,16 +180,16 @@ export class ContainerTracker {
     }
   }
 
-  #followChecks(containerId: string, delayMs: number): void {
+  #followChecks(containerId: string, looks: number): void {
     const awaitsCheck = (): boolean => {
       const container = this.#known.get(containerId)?.container
       return container?.state === 'running' && container.health === 'starting'
     }
     this.#checkLooks.delete(containerId)
     if (!this.#tell || !awaitsCheck()) return
-    const timer = this.#clock.setTimer(delayMs, () => {
+    const timer = this.#clock.setTimer(backoffMs(CHECK_LOOK_MS, looks), () => {
       if (awaitsCheck()) this.#tell?.(containerId)
-      this.#followChecks(containerId, Math.min(CHECK_LOOK_MS.max, delayMs * 2))
+      this.#followChecks(containerId, looks + 1)
     })
     this.#checkLooks.set(containerId, timer)
   }

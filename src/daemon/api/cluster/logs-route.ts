@@ -8,6 +8,7 @@ import { compileGrep, LogSearch } from '../../../api/logs/log-search.ts'
 import { type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
+import { backoffMs } from '../../../lib/backoff.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
@@ -211,7 +212,7 @@ async function* reopening(
   pause: (delayMs: number) => Promise<void>,
 ): AsyncIterable<readonly TimedLine[]> {
   let reachedUs = 0
-  for (let pauseMs = REOPEN_MS.first; ; pauseMs = Math.min(pauseMs * 2, REOPEN_MS.max)) {
+  for (let retries = 0; ; retries++) {
     const sentUs = reachedUs
     const rest = sentUs === 0 ? options : { ...options, tail: undefined, since: String(Math.floor(sentUs / 1e6)) }
     try {
@@ -222,7 +223,7 @@ async function* reopening(
       return
     } catch (error) {
       if (!TRANSIENT.has(errorCode(error))) throw error
-      await pause(pauseMs)
+      await pause(backoffMs(REOPEN_MS, retries))
       if (!isWanted()) throw error
     }
   }

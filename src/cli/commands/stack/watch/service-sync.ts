@@ -1,5 +1,6 @@
 // Keeps the containers of one service up to date with its journal. Each container goes at its own pace, so a slow node holds up no other.
 
+import { backoffMs } from '../../../../lib/backoff.ts'
 import type { Clock } from '../../../../lib/clock.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
 import type { Scope } from '../../../../lib/scope.ts'
@@ -27,7 +28,7 @@ interface Receiver {
   /** Commands run one after the other, beside the syncs, so that one that hangs holds up no file. */
   readonly dueCommands: Set<WatchExec>
   running: WatchExec | undefined
-  failure: { readonly text: string; readonly pauseMs: number; readonly retryAtMs: number } | undefined
+  failure: { readonly text: string; readonly retries: number; readonly retryAtMs: number } | undefined
 }
 
 const RETRY_MS = { first: 250, max: 30_000 }
@@ -187,8 +188,8 @@ export class ServiceSync {
     const { failure, task } = receiver
     // The container of a starting task may not run yet.
     const text = task.isRunning ? problem : ''
-    const pauseMs = failure && task.isRunning ? Math.min(RETRY_MS.max, failure.pauseMs * 2) : RETRY_MS.first
-    receiver.failure = { text, pauseMs, retryAtMs: clock.nowMs() + pauseMs }
+    const retries = failure && task.isRunning ? failure.retries + 1 : 0
+    receiver.failure = { text, retries, retryAtMs: clock.nowMs() + backoffMs(RETRY_MS, retries) }
     if (text !== '' && text !== failure?.text) {
       output.warn(`${this.#service}: cannot sync to ${task.name}, will try again: ${text}`)
     }
