@@ -14,6 +14,7 @@ import { sleep } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import { tlsPeerSockets } from '../lib/peer-sockets.ts'
+import { poll } from '../lib/poll.ts'
 import { Scope } from '../lib/scope.ts'
 import { someOf } from '../lib/some-of.ts'
 import { PeerClient } from '../lib/tls-request.ts'
@@ -328,17 +329,17 @@ export class ClusterNode {
     message.resume()
     this.#rejoiningAt = { nodeId: '', address }
     try {
-      const deadlineMs = clock.nowMs() + REJOIN_TIMEOUT_MS
-      for (let poll = 0; this.#agent.connectedTo === undefined; poll++) {
-        if (clock.nowMs() > deadlineMs) {
-          throw new CodedError('JOIN_TIMEOUT', `the manager at ${address} did not accept this node in time`)
-        }
-        if (poll % REJOIN_POLLS_PER_TRY === 0) {
+      let looks = 0
+      const isAccepted = await poll(clock, { everyMs: REJOIN_POLL_MS, withinMs: REJOIN_TIMEOUT_MS }, () => {
+        if (this.#agent.connectedTo !== undefined) return true
+        if (looks++ % REJOIN_POLLS_PER_TRY === 0) {
           if (certificateOf(this.#identity.value).expiresMs <= clock.wallMs()) this.#renewer.requestRenewal()
           this.#agent.tryManager(address)
         }
-        await sleep(clock, REJOIN_POLL_MS)
-      }
+        return false
+      })
+      if (!isAccepted)
+        throw new CodedError('JOIN_TIMEOUT', `the manager at ${address} did not accept this node in time`)
     } finally {
       this.#rejoiningAt = undefined
     }

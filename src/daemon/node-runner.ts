@@ -2,9 +2,10 @@
 // containers are removed; all other errors are reported.
 
 import { once } from 'node:events'
-import { type Clock, sleep } from '../lib/clock.ts'
+import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { poll } from '../lib/poll.ts'
 import type { ClusterNode } from './cluster-node.ts'
 
 const REMOVE_CONTAINERS_TIMEOUT_MS = 60_000
@@ -77,19 +78,17 @@ export class NodeRunner {
 
   /** Waits until `isDone` returns true. @throws {CodedError} NODE_FAILED; JOIN_TIMEOUT with Docker's text */
   async waitUntil(isDone: () => boolean, timeoutMs: number): Promise<void> {
-    const { clock } = this.#options
-    const deadlineMs = clock.nowMs() + timeoutMs
-    while (!isDone()) {
+    const isInTime = await poll(this.#options.clock, { everyMs: POLL_MS, withinMs: timeoutMs }, () => {
+      if (isDone()) return true
       if (!this.#running || this.#failure) throw new CodedError('NODE_FAILED', this.#failure ?? 'the node stopped')
-      if (clock.nowMs() > deadlineMs) {
-        throw new CodedError(
-          'JOIN_TIMEOUT',
-          'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.',
-          { retryable: true },
-        )
-      }
-      await sleep(clock, POLL_MS)
-    }
+      return false
+    })
+    if (isInTime) return
+    throw new CodedError(
+      'JOIN_TIMEOUT',
+      'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.',
+      { retryable: true },
+    )
   }
 
   /** Removes the containers and the data plane of a node that has left its cluster. Never throws: errors are logged. */

@@ -8,11 +8,12 @@ import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Node, Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { AwakeClock } from '../lib/awake-clock.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
+import type { Clock } from '../lib/clock.ts'
 import type { Connection, PeerIdentity } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Histogram } from '../lib/histogram.ts'
 import type { Log } from '../lib/log.ts'
+import { poll } from '../lib/poll.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope } from '../lib/scope.ts'
 import type { Refusal } from '../lib/ws-connection.ts'
@@ -572,15 +573,14 @@ export class Manager {
   }
 
   async #caughtUp(raftId: string): Promise<void> {
-    const deadlineMs = this.#clock.nowMs() + CATCH_UP_TIMEOUT_MS
-    while (this.#clock.nowMs() < deadlineMs) {
+    const hasCaughtUp = await poll(this.#clock, { everyMs: CATCH_UP_POLL_MS, withinMs: CATCH_UP_TIMEOUT_MS }, () => {
       const { role, peers, lastIndex } = this.raft.status()
       if (role !== 'leader')
         throw new CodedError('NOT_LEADER', 'this manager is no longer the leader', { retryable: true })
       const peer = peers.find((entry) => entry.id === raftId)
-      if (peer && peer.match > 0 && peer.match + CATCH_UP_ENTRIES >= lastIndex) return
-      await sleep(this.#clock, CATCH_UP_POLL_MS)
-    }
+      return peer && peer.match > 0 && peer.match + CATCH_UP_ENTRIES >= lastIndex
+    })
+    if (hasCaughtUp) return
     throw new CodedError(
       'MEMBER_UNREACHABLE',
       `the leader cannot reach the new manager ${nodeOfRaftId(raftId)}: is its control port open?`,

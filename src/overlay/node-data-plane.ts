@@ -17,6 +17,7 @@ import { type Clock, sleep, type Timer } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { poll } from '../lib/poll.ts'
 import type { Random } from '../lib/random.ts'
 import { Turns } from '../lib/turns.ts'
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
@@ -238,18 +239,14 @@ export class NodeDataPlane {
    */
   async network(networkId: string): Promise<void> {
     const { clock } = this.#options
-    const deadlineMs = clock.nowMs() + NETWORK_TIMEOUT_MS
     const known = (): boolean =>
       this.#kernel !== undefined && (networkId === EGRESS_NETWORK_ID || this.state.networks.has(networkId))
-    while (!known()) {
-      if (clock.nowMs() > deadlineMs) {
-        if (this.#report.failure !== '') throw this.#unusableError()
-        throw new CodedError(
-          'NETWORK_UNKNOWN',
-          `this node has not received network ${networkId} from the managers yet, or it was removed`,
-        )
-      }
-      await sleep(clock, 50)
+    if (!(await poll(clock, { everyMs: 50, withinMs: NETWORK_TIMEOUT_MS }, known))) {
+      if (this.#report.failure !== '') throw this.#unusableError()
+      throw new CodedError(
+        'NETWORK_UNKNOWN',
+        `this node has not received network ${networkId} from the managers yet, or it was removed`,
+      )
     }
     if (networkId === EGRESS_NETWORK_ID && this.#hasOldConfig) await this.#queue.take(undefined)
     await this.#queue.settled()

@@ -2,8 +2,9 @@
 
 import type { Writable } from 'node:stream'
 import type { JobJson, RunJson, RunLogJson } from '../../api/cron/json.ts'
-import { sleep, type Timer } from '../../lib/clock.ts'
+import type { Timer } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { poll } from '../../lib/poll.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { Context } from '../command.ts'
 import { DaemonError } from '../docker/client.ts'
@@ -76,9 +77,9 @@ async function endOfRun(
   const standstill = new Standstill()
   const goesOn = `run ${number} goes on: \`${PROGRAM} job history ${job}\` shows how it ends`
   let told = ''
-  for (; !interrupted.aborted; await sleep(context.clock, POLL_MS, interrupted)) {
+  const ended = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const { Runs } = (await reader.read(() => readJob(context, job))) ?? {}
-    if (!Runs) continue
+    if (!Runs) return undefined
     const run = Runs.find((one) => one.Number === number)
     if (!run) throw new CliError(`run ${number} has left the history of ${job}`)
     for (const log of run.Logs ?? []) onLog(log)
@@ -89,7 +90,9 @@ async function endOfRun(
     // A job works as long as it needs, but a task that cannot start may wait for ever.
     if (standstill.lastedMs(`${obstacle} ${run.Logs?.length}`, reader.nowMs()) >= STANDSTILL_MS && obstacle !== '')
       throw new CliError(`${standstillText(STANDSTILL_MS)}: ${obstacle}\n${goesOn}`)
-  }
+    return undefined
+  })
+  if (ended) return ended
   throw new CliError(goesOn, 130)
 }
 

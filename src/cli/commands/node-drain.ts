@@ -1,7 +1,7 @@
 // `swarmctl node update --detach=false` waits until a drained node's tasks have left and its volumes have moved, and shows the progress.
 
 import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds } from '../../api/retirement.ts'
-import { sleep } from '../../lib/clock.ts'
+import { poll } from '../../lib/poll.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { Context } from '../command.ts'
 import { PatientReader } from '../docker/patient-reader.ts'
@@ -29,9 +29,9 @@ export async function followDrain(context: Context, nodeId: string, name: string
   const standstill = new Standstill()
   let first: readonly HoldJson[] | undefined
   let shown: readonly HoldJson[] = []
-  for (; !interrupted.aborted; await sleep(context.clock, POLL_MS, interrupted)) {
+  const isEmpty = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const drain = await reader.read(read)
-    if (!drain) continue
+    if (!drain) return false
     const { Availability, Holds } = drain
     if (Availability !== 'drain')
       throw new CliError(`the drain has ended early: node ${name} is set to ${Availability}`)
@@ -46,7 +46,9 @@ export async function followDrain(context: Context, nodeId: string, name: string
     for (const { Subject, State, Transfer } of Holds)
       display.update({ id: Subject, action: `${State}${Transfer ? `: ${transferText(Transfer)}` : ''}` })
     shown = Holds
-    if (Holds.length === 0) return display.message(`Node ${name} is drained: no task or volume needs it any more.`)
-  }
-  display.message('Operation continuing in background.')
+    return Holds.length === 0
+  })
+  display.message(
+    isEmpty ? `Node ${name} is drained: no task or volume needs it any more.` : 'Operation continuing in background.',
+  )
 }

@@ -2,8 +2,8 @@
 // progress.
 
 import type { RebalancePlanJson, RebalanceRequestJson, RebalanceStatusJson } from '../../api/rebalance.ts'
-import { sleep } from '../../lib/clock.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { poll } from '../../lib/poll.ts'
 import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { reference } from '../docker/node-names.ts'
@@ -129,23 +129,20 @@ async function follow(context: Context, client: ApiClient, plan: RebalancePlanJs
   const begun = new Set(plan.Begun)
   const names = [...new Set(plan.Moves.map(({ Service }) => Service))]
   const reader = new PatientReader(context.clock)
-  for (;;) {
+  const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const all = await reader.read(() => client.json<RebalanceStatusJson[]>('GET', PATH))
     const runs = all?.filter(({ ServiceID }) => begun.has(ServiceID))
     for (const run of runs ?? []) display.update({ id: run.Service, action: progress(run) })
     // A service that was removed in the meantime is not in `runs`, so the command does not wait for it.
-    if (runs?.every(({ State }) => State !== 'running')) {
-      const stopped = runs.filter(({ State }) => State === 'stopped')
-      const lines = stopped.map(({ Service, Message }) => `service ${Service}: rebalancing stopped: ${Message}`)
-      if (lines.length > 0) throw new CliError(lines.join('\n'))
-      return
-    }
-    await sleep(context.clock, POLL_MS, interrupted)
-    if (!interrupted.aborted) continue
-    display.message('Operation continuing in background.')
-    display.message(`Use \`${PROGRAM} service rebalance --stop ${names.join(' ')}\` to end it.`)
-    return
-  }
+    if (!runs?.every(({ State }) => State !== 'running')) return false
+    const stopped = runs.filter(({ State }) => State === 'stopped')
+    const lines = stopped.map(({ Service, Message }) => `service ${Service}: rebalancing stopped: ${Message}`)
+    if (lines.length > 0) throw new CliError(lines.join('\n'))
+    return true
+  })
+  if (hasEnded) return
+  display.message('Operation continuing in background.')
+  display.message(`Use \`${PROGRAM} service rebalance --stop ${names.join(' ')}\` to end it.`)
 }
 
 function progress({ State, Done, Planned, UnderWay, Message }: RebalanceStatusJson): string {

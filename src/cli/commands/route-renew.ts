@@ -1,7 +1,7 @@
 // `swarmctl route renew` replaces the certificate of a host now, and waits for the result of the first attempt.
 
 import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
-import { sleep } from '../../lib/clock.ts'
+import { poll } from '../../lib/poll.ts'
 import { STANDSTILL_MS, standstillText } from '../../lib/standstill.ts'
 import type { Command, Context } from '../command.ts'
 import { PatientReader } from '../docker/patient-reader.ts'
@@ -24,10 +24,9 @@ async function renewed(context: Context, host: string): Promise<CertificateJson>
   const reader = new PatientReader(clock)
   const interrupted = context.interrupted()
   const told = new Set<string>()
-  for (const endMs = clock.nowMs() + STANDSTILL_MS; clock.nowMs() < endMs; await sleep(clock, POLL_MS, interrupted)) {
-    if (interrupted.aborted) throw new CliError('the renewal continues in the background')
+  const renewed = await poll(clock, { everyMs: POLL_MS, withinMs: STANDSTILL_MS, signal: interrupted }, async () => {
     const routes = await reader.read(() => client.json<RouteJson[]>('GET', '/swarmd/routes'))
-    if (!routes) continue
+    if (!routes) return undefined
     const { Certificate, Problems = [] } = routes.find((route) => route.Host === host && route.Certificate) ?? {}
     if (!Certificate) throw new CliError(`the route of ${host} was removed`)
     if (!Certificate.Due) return Certificate
@@ -36,7 +35,10 @@ async function renewed(context: Context, host: string): Promise<CertificateJson>
       throw new CliError([...Problems, `the old certificate (${Issuer}) stays, valid until ${Expires}`].join('\n'))
     for (const problem of Problems) if (!told.has(problem)) context.stderr.write(`${problem}\n`)
     for (const problem of Problems) told.add(problem)
-  }
+    return undefined
+  })
+  if (renewed) return renewed
+  if (interrupted.aborted) throw new CliError('the renewal continues in the background')
   throw new CliError(`${standstillText(STANDSTILL_MS)}: the renewal continues in the background`)
 }
 

@@ -1,8 +1,9 @@
 // A manager with damaged state gives that state up only when the other managers have a leader without it, who can send it a new copy.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { poll } from '../../lib/poll.ts'
 
 export interface AwaitLeaderOptions {
   /** the other managers, the most likely leader first; read again before each round */
@@ -18,14 +19,14 @@ const ANSWER_TIMEOUT_MS = 10_000
 
 /** Resolves when a leader has answered, or `signal` aborts. */
 export async function awaitLeader(options: AwaitLeaderOptions, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
+  await poll(options.clock, { everyMs: RETRY_MS, signal }, async () => {
     for (const target of options.managers()) {
       const answer = await ask(options, target, signal)
       // The leader may have become a manager after this node's list was written.
-      if (answer === 'leads' || (answer && (await ask(options, answer, signal)) === 'leads')) return
+      if (answer === 'leads' || (answer && (await ask(options, answer, signal)) === 'leads')) return true
     }
-    await sleep(options.clock, RETRY_MS, signal)
-  }
+    return false
+  })
 }
 
 /** @returns the leader's address, if a follower has named it */

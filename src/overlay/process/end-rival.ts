@@ -1,8 +1,9 @@
 // Ends a swarmd-net that was started beside systemd's, by hand or by an older swarmd. systemd has replaced its sockets, so nobody can
 // reach it, and its lock would keep the unit from starting until the next boot.
 
-import { type Clock, sleep } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
+import { poll } from '../../lib/poll.ts'
 import { hostCommand } from '../kernel/host-command.ts'
 import { stateLockPath } from './instance.ts'
 
@@ -11,18 +12,16 @@ const POLL_MS = 100
 
 /** Resolves when no other swarmd-net has this state directory, or after a timeout. Traffic continues meanwhile. */
 export async function endRival(stateDirectory: string, clock: Clock, log: Log): Promise<void> {
-  const deadlineMs = clock.nowMs() + END_TIMEOUT_MS
   const told = new Set<number>()
-  while (clock.nowMs() < deadlineMs) {
+  await poll(clock, { everyMs: POLL_MS, withinMs: END_TIMEOUT_MS }, async () => {
     const pids = await lockHolders(stateDirectory)
-    if (pids.length === 0) return
     for (const pid of pids.filter((one) => !told.has(one))) {
       log.info({ pid }, 'stopping a process of an earlier swarmd-net')
       told.add(pid)
       terminate(pid)
     }
-    await sleep(clock, POLL_MS)
-  }
+    return pids.length === 0
+  })
 }
 
 async function lockHolders(stateDirectory: string): Promise<readonly number[]> {

@@ -2,8 +2,9 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, SystemClock, sleep } from '../../lib/clock.ts'
+import { type Clock, SystemClock } from '../../lib/clock.ts'
 import { silentLog } from '../../lib/log.ts'
+import { poll } from '../../lib/poll.ts'
 import { SocketLock } from '../../lib/socket-lock.ts'
 import { askVersion, callControl } from '../control/control-client.ts'
 import { CONTROL_FILE } from '../control/control-protocol.ts'
@@ -49,14 +50,9 @@ export async function removeDataPlane(
  * Takes the lock that keeps another swarmd-net from starting on this state directory. Waits for the old holder process, which ends a little
  * later than its server. `undefined`: another swarmd-net is running.
  */
-async function takeLock(stateDirectory: string, clock: Clock): Promise<SocketLock | undefined> {
-  const deadlineMs = clock.nowMs() + LOCK_TIMEOUT_MS
-  for (;;) {
-    const lock = await SocketLock.take(stateLockPath(stateDirectory))
-    if (lock) return lock
-    if (clock.nowMs() > deadlineMs) return undefined
-    await sleep(clock, POLL_MS)
-  }
+function takeLock(stateDirectory: string, clock: Clock): Promise<SocketLock | undefined> {
+  const path = stateLockPath(stateDirectory)
+  return poll(clock, { everyMs: POLL_MS, withinMs: LOCK_TIMEOUT_MS }, () => SocketLock.take(path))
 }
 
 async function removeAll(
@@ -90,8 +86,7 @@ async function stopServer(control: string, clock: Clock): Promise<boolean> {
   const version = await askVersion(control, clock).catch(() => undefined)
   if (!version) return false
   await callControl(control, 'Stop', {}).catch(() => undefined)
-  const deadlineMs = clock.nowMs() + STOP_TIMEOUT_MS
-  while ((await isAlive(version.pid)) && clock.nowMs() < deadlineMs) await sleep(clock, POLL_MS)
+  await poll(clock, { everyMs: POLL_MS, withinMs: STOP_TIMEOUT_MS }, async () => !(await isAlive(version.pid)))
   return true
 }
 

@@ -7,6 +7,7 @@ import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { poll } from '../../lib/poll.ts'
 import type { Command } from '../kernel/host-command.ts'
 import type { TunnelDriver } from './driver.ts'
 import type { DeviceChange, ObservedDevice } from './plan.ts'
@@ -101,10 +102,9 @@ export class UserspaceDriver implements TunnelDriver {
     // wireguard-go ends when its device is deleted; if it hangs, it is killed below
     await command(['ip', 'link', 'delete', name])
     const pid = await this.#pid(name)
-    const deadline = clock.nowMs() + ENDED_WITHIN_MS
-    while (pid !== undefined && (await this.#pid(name)) !== undefined && clock.nowMs() < deadline)
-      await sleep(clock, READY_POLL_MS)
-    if (pid !== undefined && (await this.#pid(name)) !== undefined) kill(pid)
+    const hasEnded = async (): Promise<boolean> => (await this.#pid(name)) === undefined
+    if (pid !== undefined && !(await poll(clock, { everyMs: READY_POLL_MS, withinMs: ENDED_WITHIN_MS }, hasEnded)))
+      kill(pid)
     await rm(this.#pidFile(name), { force: true })
     await rm(join(directory, `${name}.sock`), { force: true })
   }

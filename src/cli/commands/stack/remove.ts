@@ -5,6 +5,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.t
 import { drainTimeMs } from '../../../api/service-labels.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
+import { poll } from '../../../lib/poll.ts'
 import { Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
@@ -155,23 +156,20 @@ async function waitForTasks(
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
   const display = context.stdout.isTTY ? new ProgressDisplay(context.stdout) : undefined
   let isShown = false
-  while (!interrupted.aborted) {
+  const end = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const left = await reader.read(() => tasksLeft(client, stack))
     if (left === 0) {
       if (isShown) display?.update({ id: 'tasks', action: 'all stopped' })
-      return true
+      return 'stopped'
     }
-    if (left !== undefined) {
-      display?.update({ id: 'tasks', action: `${left} to stop` })
-      isShown = true
-      if (standstill.lastedMs(String(left), reader.nowMs()) >= limitMs) {
-        context.stderr.write(`${left} of the stack's tasks have not stopped: ${standstillText(limitMs)}\n`)
-        return false
-      }
-    }
-    await sleep(context.clock, POLL_MS, interrupted)
-  }
-  return true
+    if (left === undefined) return undefined
+    display?.update({ id: 'tasks', action: `${left} to stop` })
+    isShown = true
+    if (standstill.lastedMs(String(left), reader.nowMs()) < limitMs) return undefined
+    context.stderr.write(`${left} of the stack's tasks have not stopped: ${standstillText(limitMs)}\n`)
+    return 'stuck'
+  })
+  return end !== 'stuck'
 }
 
 async function tasksLeft(client: ApiClient, stack: string): Promise<number> {

@@ -3,8 +3,8 @@
 
 import { failedDependency } from '../../../api/convergence/service-watch.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
-import { sleep } from '../../../lib/clock.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
+import { poll } from '../../../lib/poll.ts'
 import type { Context } from '../../command.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -38,7 +38,7 @@ export async function waitForServices(
   const startMs = context.clock.nowMs()
   const reader = new PatientReader(context.clock)
   const waits = deployed.map((service) => new ServiceWait(service, timeoutMs > 0))
-  for (;;) {
+  const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(() => readStack(client, stack))
     if (reading) {
       const { services, tasks, nodes } = reading
@@ -51,17 +51,14 @@ export async function waitForServices(
       giveUpDependents(waits)
     }
     const open = waits.filter(({ isOpen }) => isOpen)
-    if (open.length === 0) break
+    if (open.length === 0) return true
     if (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs) {
       const unconverged = waits.filter(({ stage }) => stage.kind !== 'converged')
       throw await explainedFailure(context, [...failures(waits), ...lateLines(timeoutMs, open)], unconverged)
     }
-    await sleep(context.clock, POLL_MS, interrupted)
-    if (interrupted.aborted) {
-      display?.message(backgroundText(stack))
-      return
-    }
-  }
+    return false
+  })
+  if (!hasEnded) return display?.message(backgroundText(stack))
   const failed = waits.filter(({ stage }) => stage.kind === 'failed')
   if (failed.length > 0) throw await explainedFailure(context, failures(failed), failed)
 }

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import type { NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import type { AccessJson } from '../../../api/remote-access.ts'
-import { sleep } from '../../../lib/clock.ts'
+import { poll } from '../../../lib/poll.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Command, Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
@@ -81,12 +81,12 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
   const interrupted = context.interrupted()
   const standstill = new Standstill()
   const reader = new PatientReader(context.clock)
-  for (; !interrupted.aborted; await sleep(context.clock, POLL_MS, interrupted)) {
+  const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(async () => ({
       swarm: await client.json<SwarmJson & { RootRotationInProgress?: boolean }>('GET', '/swarm'),
       nodes: await client.json<NodeJson[]>('GET', '/nodes'),
     }))
-    if (!reading) continue
+    if (!reading) return false
     const { swarm, nodes } = reading
     const wanted = swarm.TLSInfo ?? {}
     const count = (test: (info: NonNullable<SwarmJson['TLSInfo']>) => boolean) =>
@@ -105,7 +105,7 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
       display?.update({ id, action, current, total: nodes.length, units: 'nodes' })
     bar('  rotated TLS certificates', '', certs)
     bar('  rotated CA certificates', ' ', roots)
-    if (roots === nodes.length) return false
+    if (roots === nodes.length) return true
     const down = nodes
       .filter(({ Status }) => Status?.State === 'down')
       .map(({ ID, Description }) => Description?.Hostname ?? ID)
@@ -114,7 +114,9 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
       const why = down.length > 0 ? `\nIt ends when these nodes are back or removed: ${down.join(', ')}` : ''
       throw new CliError(`the rotation has not ended: ${standstillText(limitMs)}${why}`)
     }
-  }
+    return false
+  })
+  if (hasEnded) return false
   display?.message('Operation continuing in background.')
   display?.message(`Use \`${PROGRAM} node ls --format "{{.Hostname}} {{.TLSStatus}}"\` to check progress.`)
   return true

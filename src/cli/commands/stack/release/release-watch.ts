@@ -3,6 +3,7 @@
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
 import { sleep } from '../../../../lib/clock.ts'
 import { formatDuration } from '../../../../lib/go-text/fmt.ts'
+import { poll } from '../../../../lib/poll.ts'
 import { Standstill, standstillText } from '../../../../lib/standstill.ts'
 import type { Context } from '../../../command.ts'
 import { PatientReader } from '../../../docker/patient-reader.ts'
@@ -60,11 +61,8 @@ export class ReleaseWatch {
 
   /** Waits for an answer if the managers have none now. undefined: the history does not have the release. */
   async find(number: number): Promise<ReleaseJson | undefined> {
-    for (;;) {
-      const answer = await this.#reader.read(async () => ({ release: await this.#releases.get(number) }))
-      if (answer) return answer.release
-      await sleep(this.#context.clock, POLL_MS)
-    }
+    const read = () => this.#reader.read(async () => ({ release: await this.#releases.get(number) }))
+    return (await poll(this.#context.clock, { everyMs: POLL_MS }, read))?.release
   }
 
   /** Returns when the leader has applied each step that nothing holds. */
