@@ -222,11 +222,6 @@ export function hasFixedRanges({ port, nodeSubnet }: DataPlaneReport): boolean {
   return port > 0 && nodeSubnet === undefined
 }
 
-/** Whether the report comes from a version that always uses the defaults of RESERVED_RANGES. */
-export function hasFixedPrefix({ port, ipv6Prefix }: DataPlaneReport): boolean {
-  return port > 0 && ipv6Prefix === undefined
-}
-
 /** Whether the report comes from a version that keeps containers only from the tunnel ports of the peers that it knows. */
 export function needsAllPeers({ port, takesSparsePeers }: DataPlaneReport): boolean {
   return port > 0 && takesSparsePeers !== true

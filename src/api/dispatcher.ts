@@ -307,7 +307,7 @@ export type ManagerMessage =
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number
       /** undefined from older managers: the default ones */
-      readonly nodeRanges?: Partial<NodeRanges>
+      readonly nodeRanges?: NodeRanges
     }
 
 /** WebSocket close codes of a session, from the range for private use. */

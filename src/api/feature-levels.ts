@@ -4,7 +4,7 @@
 import { CodedError } from '../lib/errors.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
-/** The level from which each feature exists. */
+/** The level from which each feature exists. Released versions have the levels 4, 5 and 11, so no node or cluster is between these. */
 export const LEVELS = {
   /** what every version understands */
   basics: 1,
@@ -56,7 +56,6 @@ export const LEVELS = {
   notifications: 11,
   /** workers keep the logs of ended tasks, and search logs */
   keptLogs: 11,
-  /** Not every manager of this level knows the setting, but none refuses other commands because of it. */
   transferPort: 11,
   /** A successor prepares while the old task runs. An older leader would start it beside that task, or kill a migration. */
   safeUpdates: 12,

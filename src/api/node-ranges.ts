@@ -105,9 +105,9 @@ export function nodeRangesOf(spec: SwarmSpec | undefined): NodeRanges {
   }
 }
 
-/** Adds the ranges that an older version has not sent or stored. */
-export function completeRanges(known: Partial<NodeRanges> | undefined): NodeRanges {
-  return { ...DEFAULT_NODE_RANGES, ...known }
+/** @param known undefined if an older version has sent or stored none */
+export function completeRanges(known: NodeRanges | undefined): NodeRanges {
+  return known ?? DEFAULT_NODE_RANGES
 }
 
 export function fitsRange({ space, prefix, except }: ReservedRange, text: string): boolean {

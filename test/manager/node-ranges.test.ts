@@ -90,7 +90,7 @@ t.test('the settings accept private ranges with room for all nodes', async (t) =
 })
 
 t.test('the data plane divides the node subnet', async (t) => {
-  const ranges = { subnet: '172.16.224.0/19', entryAddress: '10.237.254.77' }
+  const ranges = { ...DEFAULT_NODE_RANGES, subnet: '172.16.224.0/19', entryAddress: '10.237.254.77' }
   const halves = { egressSubnet: '172.16.224.0/20', egressGateway: '172.16.224.1', wireguardSubnet: '172.16.240.0/20' }
   t.has(dataPlaneConfig({ dataPathPort: 4789, instance: 1, ranges }), { ...halves, entryAddress: '10.237.254.78' })
   t.has(dataPlaneConfig({ dataPathPort: 4789, ranges, egressSubnet: '100.96.0.0/16' }), { egressGateway: '100.96.0.1' })
@@ -174,7 +174,7 @@ t.test('a reserved range has one size and one space, and needs level 8', async (
 })
 
 t.test('only the IPv6 prefix waits for older nodes, and networks stay out of it', async (t) => {
-  const before: DataPlaneReport = { ...OLD, nodeSubnet: DEFAULT_NODE_RANGES.subnet, routes: ['169.254.8.0/30'] }
+  const before: DataPlaneReport = { ...OLD, routes: ['169.254.8.0/30'] }
   const move =
     (label: string, to: string, report = before) =>
     () =>

@@ -1,7 +1,7 @@
 // Chooses the nodes' own address ranges for a new cluster, and checks whether an existing cluster can move to others.
 
 import { ingressSubnetOf } from '../../api/cluster-settings.ts'
-import { type DataPlaneReport, hasFixedPrefix, hasFixedRanges } from '../../api/data-plane.ts'
+import { hasFixedRanges } from '../../api/data-plane.ts'
 import {
   collides,
   DEFAULT_NODE_RANGES,
@@ -29,8 +29,8 @@ interface SubnetSetting {
   readonly others: readonly string[]
   readonly excludesNetworks: boolean
   readonly collides: (subnet: string, other: Cidr) => boolean
-  /** Whether a node with this report would stay at the default, and so lose its connections to the others. */
-  readonly isLeftBehind: (report: DataPlaneReport) => boolean
+  /** Whether a node that stays at the default loses its connections to the others. */
+  readonly leavesNode: boolean
 }
 
 const SUBNET_SETTINGS: readonly SubnetSetting[] = [
@@ -41,13 +41,13 @@ const SUBNET_SETTINGS: readonly SubnetSetting[] = [
     others: ['10.238.0.0/15', '172.16.224.0/19'],
     excludesNetworks: true,
     collides: overlapsWith,
-    isLeftBehind: hasFixedRanges,
+    leavesNode: true,
   },
   ...RESERVED_RANGES.map((range) => ({
     ...range,
     collides: (subnet: string, other: Cidr) => collides(range, subnet, other),
     // The other ranges never leave a node.
-    isLeftBehind: (report: DataPlaneReport) => range.field === 'ipv6Prefix' && hasFixedPrefix(report),
+    leavesNode: range.field === 'ipv6Prefix',
   })),
 ]
 const ENTRY_ADDRESSES: readonly string[] = [DEFAULT_NODE_RANGES.entryAddress, '10.237.254.77', '192.168.254.77']
@@ -85,7 +85,7 @@ export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, 
   const beyond = view.list('node').find(({ number }) => number > most)
   if (beyond)
     throw invalidArgument(`label ${NODE_SUBNET_LABEL}: ${next.subnet} has no address for node ${nameOf(beyond)}`)
-  for (const { field, label, excludesNetworks, collides, isLeftBehind } of SUBNET_SETTINGS) {
+  for (const { field, label, excludesNetworks, collides, leavesNode } of SUBNET_SETTINGS) {
     const subnet = next[field]
     if (subnet === now[field]) continue
     const networks = excludesNetworks ? view.list('network') : []
@@ -102,8 +102,8 @@ export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, 
     if (route) throw refusal(label, subnet, `the route ${formatCidr(route.cidr)} of node ${nameOf(route.node)}`)
     const old = view
       .list('node')
-      .find(({ status, dataPath }) => status.state === 'ready' && dataPath && isLeftBehind(dataPath))
-    if (old && subnet !== DEFAULT_NODE_RANGES[field])
+      .find(({ status, dataPath }) => status.state === 'ready' && dataPath && hasFixedRanges(dataPath))
+    if (old && leavesNode && subnet !== DEFAULT_NODE_RANGES[field])
       throw invalidArgument(`label ${label}: upgrade swarmd on node ${nameOf(old)} first`)
   }
 }

@@ -1,7 +1,7 @@
 // The dispatcher's work for data planes: sends records to the nodes that need them. Before a task stops, it also makes
 // all nodes withdraw the task's end points, which means that they send the task no new connections.
 
-import { type DataPlaneReport, hasFixedPrefix, hasFixedRanges } from '../../api/data-plane.ts'
+import { type DataPlaneReport, hasFixedRanges } from '../../api/data-plane.ts'
 import { returnMs } from '../../api/dispatcher.ts'
 import { DEFAULT_NODE_RANGES, IPV6_PREFIX_LABEL, NODE_SUBNET_LABEL, nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node, Task } from '../../api/objects.ts'
@@ -24,7 +24,7 @@ export function withDataPath(view: StoreView, node: Node, report: DataPlaneRepor
   if (!dataPath) return node
   const problems = dataPath.problems.filter(({ code }) => code !== 'ROUTE_OVERLAP' && code !== OLD_PREFIX.code)
   const { subnet, ipv6Prefix } = nodeRangesOf(view.cluster()?.spec)
-  const hasOldPrefix = hasFixedPrefix(dataPath) && ipv6Prefix !== DEFAULT_NODE_RANGES.ipv6Prefix
+  const hasOldPrefix = hasFixedRanges(dataPath) && ipv6Prefix !== DEFAULT_NODE_RANGES.ipv6Prefix
   const all = [...problems, ...(hasOldPrefix ? [OLD_PREFIX] : []), ...overlapProblems(view, dataPath.routes)]
   // An older version would send its encrypted packets to addresses that no other node has.
   const isLeftBehind = hasFixedRanges(dataPath) && subnet !== DEFAULT_NODE_RANGES.subnet

@@ -89,7 +89,7 @@ const ENCRYPTED_PORT_OFFSET = 1000
 export interface DataPlaneConfigOptions {
   readonly instance?: number
   readonly dataPathPort: number
-  readonly ranges?: Partial<NodeRanges> | undefined
+  readonly ranges?: NodeRanges | undefined
   /** Overrides the egress subnet of `ranges`, while the engine has an egress network with an earlier one. */
   readonly egressSubnet?: string | undefined
   /** Overrides the namespace's name. Needed in a lab, where several hosts share /run/netns. */

@@ -20,8 +20,8 @@ export interface Self {
   readonly address: string
   /** The cluster's default UDP port for unencrypted VXLANs. */
   readonly dataPathPort: number
-  /** Absent ones are those of DEFAULT_NODE_RANGES. */
-  readonly ranges?: Partial<NodeRanges>
+  /** absent: DEFAULT_NODE_RANGES */
+  readonly ranges?: NodeRanges
 }
 
 export interface DesiredChange {
