@@ -270,8 +270,8 @@ step('a task says why its node has no image; a pushed image comes from a manager
   t.equal(await inImage(n3, 'pushed:1', 'cat', '/text'), 'pushed')
 })
 
-step('a worker of the last release gets images with the deployment, and says when it lacks one', async (t) => {
-  const program = join(await releasedBuild(t, process.env.FROM ?? 'f7471cdb'), 'swarmd.mjs')
+step('a worker of an older release gets images with the deployment, and says when it lacks one', async (t) => {
+  const program = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
   await n3.restartSwarmd({ program })
   await create('old', 'n3', ABSENT)
   await shows('old', /swarmd is too old to get it from another node/)

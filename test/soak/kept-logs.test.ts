@@ -24,7 +24,7 @@ const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.teardown(() => Lab.down({ name, dir }))
 const older = {
-  program: join(process.env.OLDER ?? (await releasedBuild(t, process.env.FROM ?? '23edaf8f')), 'swarmd.mjs'),
+  program: join(process.env.OLDER ?? (await releasedBuild(t, process.env.FROM ?? '57b85b2')), 'swarmd.mjs'),
 }
 const newer = { args: [`--metrics-addr=${METRICS}`] }
 const engineConfigs = { n1: { 'storage-driver': 'overlay2', 'log-opts': { 'max-size': '7m' } } }

@@ -12,7 +12,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 120_000
-const TOO_OLD = /supports feature level 8, the cluster is at \d+: upgrade swarmd on this node/
+const TOO_OLD = /supports feature level 5, the cluster is at \d+: upgrade swarmd on this node/
 const UNKNOWN_FORMAT = /format 3.*: upgrade swarmd on this node/
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ereleased'
@@ -22,7 +22,7 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 2, workers: 0 })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-const programs = await releasedBuild(t, 'c322b126')
+const programs = await releasedBuild(t, '57b85b2')
 const released = { ...current, program: join(programs, 'swarmd.mjs') }
 const [passphrase, backup] = [join(n1.paths.dir, 'passphrase'), join(n1.paths.dir, 'swarm.age')]
 const stateOf = (host: LabHost): string => join(host.paths.swarmdData, 'swarm')

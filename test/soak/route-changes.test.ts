@@ -12,7 +12,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
-const FROM = process.env.FROM ?? '0483135'
+const FROM = process.env.FROM ?? '57b85b2'
 const GET = 'GET / HTTP/1.1\r\nHost: shop.test\r\n'
 const UPGRADE = `${GET}Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a2V5\r\n\r\n`
 

@@ -26,7 +26,7 @@ t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
 const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
 t.teardown(() => rmSync(folder, { recursive: true }))
-const older = join(await releasedBuild(t, process.env.FROM ?? 'c322b126'), 'swarmd.mjs')
+const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await n2.restartSwarmd({ program: older })

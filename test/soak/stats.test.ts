@@ -24,7 +24,7 @@ const name = process.env.SWARMCTL_E2E_NAME ?? 'e2estats'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(t, process.env.FROM ?? '23edaf8f'), 'swarmd.mjs')
+const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await n2.restartSwarmd({ args: [`--metrics-addr=${METRICS}`] })

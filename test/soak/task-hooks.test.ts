@@ -15,7 +15,7 @@ const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ehooks'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(t, process.env.FROM ?? 'f7471cdb'), 'swarmd.mjs')
+const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
 t.teardown(() => rmSync(folder, { recursive: true }))
 const shared = join(folder, 'shared')
