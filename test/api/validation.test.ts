@@ -409,6 +409,9 @@ t.test('a constraint has a key, an operator and a value', async (t) => {
   })
   t.same(parseConstraint('a b==c'), { kind: 'refused', why: "key 'a b' is invalid" })
   t.same(parseConstraint('node.id=='), { kind: 'refused', why: "value '' is invalid" })
+  t.same(parseConstraint('node.role'), { kind: 'refused', why: 'constraint expected one operator from ==, !=' })
+  t.same(parseConstraint('1x==y'), { kind: 'refused', why: "key '1x' is invalid" })
+  t.same(parseConstraint('node.role==a~b'), { kind: 'refused', why: "value 'a~b' is invalid" })
 })
 
 t.test('names and sizes of secrets and configs are checked', async (t) => {

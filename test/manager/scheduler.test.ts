@@ -12,7 +12,7 @@ import { NodeInfo } from '../../src/manager/placement/node-info.ts'
 import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change } from '../../src/manager/store/types.ts'
-import { nodeMeetsExpressions, parseConstraint } from '../../src/manager/tasks/constraint.ts'
+import { nodeMeetsExpressions } from '../../src/manager/tasks/constraint.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
@@ -94,13 +94,6 @@ t.test('a node accepts images of each architecture that its engine runs', (t) =>
   for (const pair of yes) t.ok(takes(...(pair.split(' ') as [string, string])), pair)
   for (const pair of ['i686 amd64', 'armv7l arm64', 'x86_64 arm', 'aarch64 amd64', 's390x ppc64le'])
     t.notOk(takes(...(pair.split(' ') as [string, string])), pair)
-  t.end()
-})
-
-t.test('an invalid constraint is refused with Swarm’s text', (t) => {
-  t.throws(() => parseConstraint('node.role'), { message: 'constraint expected one operator from ==, !=' })
-  t.throws(() => parseConstraint('1x==y'), { code: 'INVALID_CONSTRAINT', message: "key '1x' is invalid" })
-  t.throws(() => parseConstraint('node.role==a~b'), { message: "value 'a~b' is invalid" })
   t.end()
 })
 

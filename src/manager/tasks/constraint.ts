@@ -2,35 +2,11 @@
 
 import { BlockList, isIP, isIPv6 } from 'node:net'
 import type { Node } from '../../api/objects.ts'
-import { CodedError } from '../../lib/errors.ts'
+import { type Constraint, parseConstraint } from '../../api/validation/constraint.ts'
 import { isArchitecture } from './architecture.ts'
-
-export interface Constraint {
-  readonly key: string
-  readonly operator: '==' | '!='
-  readonly value: string
-}
 
 const NODE_LABELS = 'node.labels.'
 const ENGINE_LABELS = 'engine.labels.'
-const KEY = /^[a-z_][a-z0-9\-_.]+$/i
-const VALUE = /^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i
-
-/** @throws {CodedError} INVALID_CONSTRAINT with the message of Docker Swarm */
-export function parseConstraint(expression: string): Constraint {
-  const operator = expression.includes('==') ? '==' : '!='
-  const at = expression.indexOf(operator)
-  if (at < 0) throw invalid('constraint expected one operator from ==, !=')
-  const key = expression.slice(0, at).trim()
-  if (!KEY.test(key)) throw invalid(`key '${key}' is invalid`)
-  const value = expression.slice(at + operator.length).trim()
-  if (!VALUE.test(value)) throw invalid(`value '${value}' is invalid`)
-  return { key, operator, value }
-}
-
-function invalid(message: string): CodedError {
-  return new CodedError('INVALID_CONSTRAINT', message)
-}
 
 export function nodeMeets(node: Node, constraints: readonly Constraint[]): boolean {
   return constraints.every((constraint) => meets(node, constraint))
@@ -57,14 +33,9 @@ export function nodeMeetsExpressions(node: Node, expressions: readonly string[] 
  * which the API has already checked.
  */
 export function constraintsOf(expressions: readonly string[] | null | undefined): readonly Constraint[] {
-  return (expressions ?? []).flatMap((expression) => {
-    try {
-      return [parseConstraint(expression)]
-    } catch (error) {
-      if (error instanceof CodedError) return []
-      throw error
-    }
-  })
+  return (expressions ?? [])
+    .map(parseConstraint)
+    .flatMap((parsed) => (parsed.kind === 'constraint' ? [parsed.constraint] : []))
 }
 
 function meets(node: Node, constraint: Constraint): boolean {
