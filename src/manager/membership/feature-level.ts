@@ -5,7 +5,8 @@ import type { Cluster, Node } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
-import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
 function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {
@@ -54,8 +55,4 @@ export class FeatureLevel implements Controller {
       done: { message: 'feature level raised', fields: { featureLevel } },
     }
   }
-}
-
-function unchanged({ kind, id, meta }: Cluster | Node): Change {
-  return { kind: 'check', objectKind: kind, id, expectedVersion: meta.version }
 }

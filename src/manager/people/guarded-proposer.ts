@@ -4,7 +4,8 @@ import type { StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/people/caller.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { Change, Proposer, StoreView, Transaction } from '../store/types.ts'
+import type { Proposer, StoreView, Transaction } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { judgeChange } from './judge-change.ts'
 import { rightsOf } from './rights-of.ts'
 
@@ -48,8 +49,4 @@ function sourcesOfRights(view: StoreView, { identity, as }: Caller): readonly (S
     identity.kind === 'service' ? view.get('service', identity.serviceId) : undefined,
     as === undefined ? undefined : view.byName('user', as),
   ]
-}
-
-function unchanged({ kind, id, meta }: StoreObject): Change {
-  return { kind: 'check', objectKind: kind, id, expectedVersion: meta.version }
 }

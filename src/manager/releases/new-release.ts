@@ -9,6 +9,7 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 
 export type Content = Pick<RevisionRecord, 'spec' | 'registryAuth'>
 
@@ -85,10 +86,6 @@ export function nextTransaction(
 /** @param by the subject of the reason: "release 3 of ci" */
 export function overtaken(release: Release, by: string, nowMs: number): Release {
   return { ...release, state: 'overtaken', reason: `${by} has overtaken it`, endedAt: formatTime(nowMs) }
-}
-
-export function unchanged({ id, meta }: Release): Change {
-  return { kind: 'check', objectKind: 'release', id, expectedVersion: meta.version }
 }
 
 export function replaced(release: Release): Change {

@@ -15,10 +15,10 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { plainVolumes } from '../people/plain-volumes.ts'
 import { creationOf, newService, type Writer } from '../specs/service-changes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { serviceKind } from '../tasks/service-settings.ts'
 import { isLive } from '../tasks/slots.ts'
 import { slotsWithData } from '../volumes/seniority.ts'
-import { unchanged } from './new-release.ts'
 import { actingRights } from './step-writes.ts'
 
 const ID_DIGITS = 25

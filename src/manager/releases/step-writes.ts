@@ -25,11 +25,11 @@ import {
   type Writer,
 } from '../specs/service-changes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
-import { unchanged } from './new-release.ts'
 
 /** A transaction has room for no more. */
 const MAX_WITHDRAWN = 100

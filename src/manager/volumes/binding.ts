@@ -11,6 +11,7 @@ import { formatTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Binding } from '../scheduler/volume-placement.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { mayRun } from '../tasks/slots.ts'
@@ -49,10 +50,6 @@ export function updated(volume: Volume, change: Partial<VolumeRecord>): Change {
 
 export function removed({ id, meta }: Volume): Change {
   return { kind: 'remove', objectKind: 'volume', id, expectedVersion: meta.version }
-}
-
-export function unchanged({ id, meta }: Volume): Change {
-  return { kind: 'check', objectKind: 'volume', id, expectedVersion: meta.version }
 }
 
 export function bindVolumes(view: StoreView, given: Task, nodeId: string, context: ReconcileContext): Binding {
