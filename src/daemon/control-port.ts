@@ -158,14 +158,6 @@ export class ControlPort {
     this.#server.renew(credentials)
   }
 
-  /** Closes all connections of a node at once. `code` is a WebSocket close code. */
-  closePeer(nodeId: string, code: number = CLOSE_FORBIDDEN, reason = ''): void {
-    const live = this.#live.get(nodeId)
-    if (!live) return
-    for (const connection of live.connections.keys()) connection.close(code, reason)
-    for (const socket of live.sockets.keys()) socket.destroy()
-  }
-
   /**
    * Checks open connections again, and closes those that a node may no longer have. Call this with a node's id when the
    * node has changed in the store, and without an id when this manager's store has become current.

@@ -16,10 +16,6 @@ export class WriteQueue {
   #writes: Write[] = []
   #lastSeq = 0
 
-  get lastSeq(): number {
-    return this.#lastSeq
-  }
-
   get empty(): boolean {
     return this.#writes.length === 0
   }

@@ -336,8 +336,6 @@ t.test('removal and demotion close the node’s connections and no others', asyn
   await proposer.propose([{ kind: 'remove', objectKind: 'node', id: second.nodeId }])
   t.match(await session.closed, { clean: true, code: 4003, reason: /not part of the cluster any more/ })
   t.equal(await bystander.ask('undisturbed'), 'undisturbed')
-  port.closePeer(worker.nodeId, 4001, 'told to')
-  t.match(await bystander.closed, { code: 4001, reason: 'told to' })
 })
 
 t.test('requests with streams and upgrades work; demotion ends the manager’s open request', async (t) => {

@@ -61,7 +61,7 @@ export type Stage =
    * update.
    */
   | { readonly kind: 'verifying'; readonly leftMs: number }
-  | { readonly kind: 'converged'; readonly isRolledBack: boolean }
+  | { readonly kind: 'converged' }
   /** `next` tells what the cluster does now or what the user can do. */
   | { readonly kind: 'failed'; readonly reason: string; readonly next?: string }
 
@@ -124,7 +124,7 @@ export class ServiceWatch {
   look(reading: Reading, nowMs: number): Look {
     const { service } = reading
     if (service.JobStatus?.Idle || service.JobStatus?.Scheduled)
-      return { lines: [], stage: { kind: 'converged', isRolledBack: false }, isRollingBack: false }
+      return { lines: [], stage: { kind: 'converged' }, isRollingBack: false }
     const { State: state, Message: message = '' } = service.UpdateStatus ?? {}
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)
@@ -268,7 +268,7 @@ export class ServiceWatch {
     if (isUpdating(service) || (!isProven && monitorLeftMs > 0))
       return { kind: 'verifying', leftMs: Math.max(monitorLeftMs, trialLeftMs) }
     if (trialLeftMs > 0) return { kind: 'verifying', leftMs: Math.max(trialLeftMs, LEAST_TRIAL_MS) }
-    return { kind: 'converged', isRolledBack: state === 'rollback_completed' }
+    return { kind: 'converged' }
   }
 
   /** The wall time at which a task that runs after failures of its slot has shown that it lasts; 0 if it need not. */

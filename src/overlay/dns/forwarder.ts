@@ -44,7 +44,6 @@ export class Forwarder {
     readonly random: Random
     readonly udp: Transport
     readonly tcp: Transport
-    readonly cacheBytes?: number
     readonly onOutcome?: OnOutcome | undefined
   }) {
     this.#clock = options.clock
@@ -52,7 +51,7 @@ export class Forwarder {
     this.#udp = options.udp
     this.#tcp = options.tcp
     this.#onOutcome = options.onOutcome
-    this.#cache = new ResponseCache({ bytesMax: options.cacheBytes ?? CACHE_BYTES })
+    this.#cache = new ResponseCache({ bytesMax: CACHE_BYTES })
   }
 
   get stats(): ForwarderStats {

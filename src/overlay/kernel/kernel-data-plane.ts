@@ -179,7 +179,7 @@ export class KernelDataPlane {
       await inSlices(this.#desired.applySteps(state, undefined), this.#clock)
       for (const local of locals) this.#desired.attach(local)
       try {
-        const drift = await this.#repairAll(true)
+        const drift = await this.#repairAll()
         await this.#watcher.start()
         this.#watching = true
         this.#log.info(
@@ -209,7 +209,7 @@ export class KernelDataPlane {
       this.#state = state
       const change = await inSlices(this.#desired.applySteps(state, changed), this.#clock)
       const wide = changed === undefined || JSON.stringify(before) !== JSON.stringify(state.self)
-      if (wide) await this.#repairAll(true)
+      if (wide) await this.#repairAll()
       else await this.#entries.perform(change, () => this.#rules.change(state, changed, this.#locals))
       this.#logMtuChange(mtuBefore)
       const count = change.after.size + change.before.size
@@ -404,8 +404,8 @@ export class KernelDataPlane {
     )
   }
 
-  async #repairAll(load: boolean): Promise<readonly Drift[]> {
-    const repair = this.#repairParts(load)
+  async #repairAll(): Promise<readonly Drift[]> {
+    const repair = this.#repairParts(true)
     await runAll(repair)
     return repair.found()
   }
