@@ -1,8 +1,6 @@
 // `swarmctl info` shows the daemon's machine and the swarm in the layout of `docker info`.
 
 import type { InfoJson } from '../../api/docker-json.ts'
-import { TemplateError } from '../../lib/go-text/template/template-error.ts'
-import { GoStruct, type Value } from '../../lib/go-text/template/value.ts'
 import { bytesSize, humanDuration } from '../../lib/go-text/units.ts'
 import { VERSION } from '../../lib/version.ts'
 import type { Command, Context } from '../command.ts'
@@ -10,9 +8,7 @@ import { ownCommands } from '../docker/client.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, inspectFormatFlag } from '../line/flags.ts'
-import { encodeJson } from '../output/format/json.ts'
-import { compileFormat } from '../output/format/render.ts'
-import { fromJson } from '../output/shapes/shape.ts'
+import { formatAnswer } from '../output/format-answer.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -53,14 +49,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
 
 function formatted(info: Json, format: string, context: Context): string {
   const json: Json = { ...info, ClientInfo: { Debug: false, Version: VERSION, Context: context.contextName } }
-  const fields = new Map<string, Value>(Object.entries(json).map(([key, value]) => [key, fromJson(value)]))
-  const value = new GoStruct('system.dockerInfo', fields, { encode: () => encodeJson(fields) })
-  try {
-    return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`, 64)
-  }
+  return formatAnswer('system.dockerInfo', json, format, 64)
 }
 
 function serverLines(info: Json): string[] {

@@ -1,15 +1,10 @@
 // `swarmctl network connect`, `disconnect` and `prune`.
 
-import { parseCsvRecord } from '../../lib/go-text/csv.ts'
 import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, filterType, intType, listType, switchType, textsType, textType } from '../line/flags.ts'
 import { confirm } from './confirm.ts'
-
-/** All values of a flag that can be repeated. Each use of the flag can have several values, separated by commas. */
-function texts(flags: Flags, name: string): readonly string[] {
-  return flags.list(name).flatMap((text) => (text === '' ? [] : parseCsvRecord(text)))
-}
+import { csvValues } from './shared.ts'
 
 /** @throws {CliError} for an option without a value */
 function driverOptions(values: readonly string[]): Readonly<Record<string, string>> {
@@ -30,13 +25,13 @@ function endpoint(flags: Flags): Readonly<Record<string, unknown>> {
   const addresses = {
     ...given('IPv4Address', flags.text('ip')),
     ...given('IPv6Address', flags.text('ip6')),
-    ...given('LinkLocalIPs', texts(flags, 'link-local-ip')),
+    ...given('LinkLocalIPs', csvValues(flags, 'link-local-ip')),
   }
-  const options = driverOptions(texts(flags, 'driver-opt'))
+  const options = driverOptions(csvValues(flags, 'driver-opt'))
   return {
     ...(Object.keys(addresses).length === 0 ? {} : { IPAMConfig: addresses }),
     ...given('Links', flags.list('link')),
-    ...given('Aliases', texts(flags, 'alias')),
+    ...given('Aliases', csvValues(flags, 'alias')),
     ...(Object.keys(options).length === 0 ? {} : { DriverOpts: options }),
     ...(flags.changed('gw-priority') ? { GwPriority: flags.int('gw-priority') } : {}),
   }

@@ -3,7 +3,6 @@
 import type { NetworkJson } from '../../api/docker-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { parseCsvRecord } from '../../lib/go-text/csv.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
 import type { Command, Context } from '../command.ts'
@@ -27,6 +26,7 @@ import { joinLabels, renderListing, row } from '../output/listing.ts'
 import { networkShape } from '../output/shapes/swarm.ts'
 import { networkAttachCommands } from './network-attach.ts'
 import { check } from './network-check.ts'
+import { csvValues } from './shared.ts'
 
 async function list(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
@@ -85,7 +85,7 @@ interface IpamConfig {
  * @throws {CliError} if no subnet contains a value
  */
 function ipamConfigs(flags: Flags): IpamConfig[] {
-  const split = (name: string) => flags.list(name).flatMap((text) => (text === '' ? [] : parseCsvRecord(text)))
+  const split = (name: string) => csvValues(flags, name)
   const subnets = split('subnet')
   const ranges = split('ip-range')
   const gateways = split('gateway')

@@ -1,5 +1,6 @@
 // Functions that several groups of commands share.
 
+import { parseCsvRecord } from '../../lib/go-text/csv.ts'
 import type { Context } from '../command.ts'
 import { SilenceError } from '../docker/connection-error.ts'
 import type { RequestOptions } from '../docker/daemon-link.ts'
@@ -49,4 +50,9 @@ export function refuseFormatAfterPretty(flags: Flags): string {
     throw new CliError('cannot supply extra formatting options to the pretty template')
   }
   return format
+}
+
+/** All values of a flag that can be repeated. Each use of the flag can have several values, separated by commas. */
+export function csvValues(flags: Flags, name: string): readonly string[] {
+  return flags.list(name).flatMap((text) => (text === '' ? [] : parseCsvRecord(text)))
 }

@@ -1,14 +1,13 @@
 // `swarmctl version` shows the versions of swarmctl and of the daemon.
 
 import { compareText } from '../../lib/compare-text.ts'
-import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { VERSION } from '../../lib/version.ts'
 import type { Command, Context } from '../command.ts'
 import { API_VERSION } from '../docker/client.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, inspectFormatFlag } from '../line/flags.ts'
-import { compileFormat } from '../output/format/render.ts'
+import { formatValue } from '../output/format-answer.ts'
 import { fromJson } from '../output/shapes/shape.ts'
 import { alignColumns } from '../output/table.ts'
 
@@ -47,17 +46,10 @@ async function run(context: Context, flags: Flags): Promise<void> {
     },
     Server: server ?? null,
   }
-  context.stdout.write(flags.changed('format') ? formatted(info, flags.text('format')) : page(info.Client, server))
+  context.stdout.write(
+    flags.changed('format') ? formatValue(fromJson(info), flags.text('format'), 64) : page(info.Client, server),
+  )
   if (failure) throw failure instanceof ConnectionError ? failure : new CliError(failure.message)
-}
-
-function formatted(info: unknown, format: string): string {
-  try {
-    return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(fromJson(info))}\n`
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`, 64)
-  }
 }
 
 function page(client: Readonly<Record<string, string>>, server: ServerVersion | undefined): string {

@@ -83,6 +83,6 @@ export function platformConstraints({ platform, keyAt, at }: ServiceModel): read
   return [`node.platform.os==${os}`, ...(wanted === '' ? [] : [`node.platform.arch==${wanted}`])]
 }
 
-function nonEmpty<T>(items: readonly T[] | undefined): readonly T[] | undefined {
+export function nonEmpty<T>(items: readonly T[] | undefined): readonly T[] | undefined {
   return items && items.length > 0 ? items : undefined
 }

@@ -22,7 +22,7 @@ import { addressLabels, publishedPorts } from './convert-addresses.ts'
 import { extraLabels, tmpfsMounts } from './convert-container.ts'
 import { convertMount } from './convert-mount.ts'
 import { networksOf } from './convert-objects.ts'
-import { platformConstraints, resources } from './convert-resources.ts'
+import { nonEmpty, platformConstraints, resources } from './convert-resources.ts'
 import { awaited } from './dependencies.ts'
 import { compact } from './fields.ts'
 import type {
@@ -149,10 +149,6 @@ function convert(stack: string, name: string, service: ServiceModel, compose: Co
       ...credentialConfig(stack, service, compose.configs),
     ],
   }
-}
-
-function nonEmpty<T>(items: readonly T[] | undefined): readonly T[] | undefined {
-  return items && items.length > 0 ? items : undefined
 }
 
 /**

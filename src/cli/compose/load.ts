@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flag.ts'
+import { orExplain } from '../line/or-explain.ts'
 import { fileShape } from './compose-keys.ts'
 import { dependencyWarnings } from './dependencies.ts'
 import { readDotEnv } from './env-file.ts'
@@ -70,13 +70,10 @@ function variables({ environment, envFiles, directory }: LoadSettings, size: Sta
   const paths = envFiles.length > 0 ? envFiles : existsSync(implied) ? [implied] : []
   const fromFiles = new Map<string, string>()
   for (const path of paths) {
-    try {
+    orExplain(() => {
       for (const [name, value] of readDotEnv(path, (name) => own(name) ?? fromFiles.get(name), size))
         fromFiles.set(name, value)
-    } catch (error) {
-      if (error instanceof ValueError) throw new CliError(error.message)
-      throw error
-    }
+    })
   }
   return (name) => own(name) ?? fromFiles.get(name)
 }

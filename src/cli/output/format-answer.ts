@@ -8,13 +8,17 @@ import { compileFormat } from './format/render.ts'
 import { fromJson } from './shapes/shape.ts'
 
 /** @param typeName stands in the errors of templates */
-export function formatAnswer(typeName: string, answer: object, format: string): string {
+export function formatAnswer(typeName: string, answer: object, format: string, exitCode = 1): string {
   const fields = new Map<string, Value>(Object.entries(answer).map(([key, value]) => [key, fromJson(value)]))
-  const value = new GoStruct(typeName, fields, { encode: () => encodeJson(fields) })
+  return formatValue(new GoStruct(typeName, fields, { encode: () => encodeJson(fields) }), format, exitCode)
+}
+
+/** @throws {CliError} with `exitCode` if the template is invalid */
+export function formatValue(value: Value, format: string, exitCode: number): string {
   try {
     return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`
   } catch (error) {
     if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`)
+    throw new CliError(`template parsing error: ${error.message}`, exitCode)
   }
 }

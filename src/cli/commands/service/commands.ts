@@ -3,7 +3,7 @@
 import type { NetworkJson, ServiceJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { cut, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
+import { cut, parseUint } from '../../../lib/go-text/strconv.ts'
 import type { Command, Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
@@ -18,6 +18,7 @@ import {
   switchType,
   textType,
 } from '../../line/flags.ts'
+import { orExplain } from '../../line/or-explain.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
@@ -44,16 +45,6 @@ function readEnvFiles(context: Context, flags: Flags): string[] {
   return flags
     .list('env-file')
     .flatMap((name) => orExplain(() => parseEnvFile(name, readBytes(name), context.environment)))
-}
-
-/** Turns a ValueError from `build` into an error for the user. */
-function orExplain<T>(build: () => T): T {
-  try {
-    return build()
-  } catch (error) {
-    if (error instanceof ValueError) throw new CliError(error.message)
-    throw error
-  }
 }
 
 async function create(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {

@@ -2,7 +2,6 @@
 
 import { resolve } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
-import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
 import { readStdinWithin } from '../../../lib/read-file.ts'
 import type { Context } from '../../command.ts'
@@ -15,7 +14,9 @@ import { parseReference } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flag } from '../../line/flag.ts'
 import { type Flags, textsType } from '../../line/flags.ts'
+import { orExplain } from '../../line/or-explain.ts'
 import { decodeText, readText } from '../../line/text-file.ts'
+import { csvValues } from '../shared.ts'
 
 export const composeFlags: readonly Flag[] = [
   { name: 'compose-file', short: 'c', type: textsType, help: 'Path to a Compose file, or "-" to read from stdin' },
@@ -43,7 +44,7 @@ export async function readCompose(
   flags: Flags,
   { skipInterpolation = false, isBuilding = false, onWarning }: ComposeInputOptions,
 ): Promise<ComposeModel> {
-  const names = slices(flags, 'compose-file')
+  const names = csvValues(flags, 'compose-file')
   if (names.length === 0) throw new CliError('specify a Compose file (with --compose-file)')
   if (names.length > LIMITS.stackFiles) throw new CliError(`more than ${LIMITS.stackFiles} Compose files`)
   const files: ComposeFile[] = []
@@ -57,7 +58,7 @@ export async function readCompose(
   const { model, warnings } = loadCompose(files, {
     directory: projectDirectory(names),
     environment: context.environment,
-    envFiles: slices(flags, 'env-file'),
+    envFiles: csvValues(flags, 'env-file'),
     profiles: flags.list('profile'),
     skipInterpolation,
     isBuilding,
@@ -81,20 +82,6 @@ export function checkImages(model: ComposeModel): void {
     const path = lower?.domain === 'docker.io' && !image.includes('/') ? `library/${image}` : image
     const reason = lower ? `: repository name (${path}) must be lowercase` : ''
     throw new CliError(`${where}: invalid reference format${reason}`)
-  }
-}
-
-/** Returns all names that a repeatable flag has. One value can contain several names, separated by commas. */
-function slices(flags: Flags, name: string): readonly string[] {
-  return flags.list(name).flatMap((value) => (value === '' ? [] : parseCsvRecord(value)))
-}
-
-function orExplain<T>(read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    if (error instanceof ValueError) throw new CliError(error.message)
-    throw error
   }
 }
 

@@ -5,13 +5,13 @@ import { statSync } from 'node:fs'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec, SwarmSpec } from '../../../../api/spec.ts'
 import type { WantedNetwork } from '../../../../api/stack-plan.ts'
 import { compareText } from '../../../../lib/compare-text.ts'
-import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import { bytesSize } from '../../../../lib/go-text/units.ts'
 import { suggestions } from '../../../../lib/suggest.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node } from '../../../compose/node.ts'
 import { parseYaml, type YamlLimits } from '../../../compose/parse-yaml.ts'
 import { writeYaml, type YamlMap, type YamlValue } from '../../../compose/write-yaml.ts'
 import { CliError } from '../../../line/cli-error.ts'
+import { orExplain } from '../../../line/or-explain.ts'
 import { decodeText, readBytes } from '../../../line/text-file.ts'
 import { jsonOf, yamlMap } from './json-yaml.ts'
 import type { Places } from './places.ts'
@@ -112,13 +112,7 @@ function readableConfig(config: ConfigSpec): YamlMap {
 export function readSwarmFile(path: string): SwarmFile {
   const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0
   if (sizeBytes > 2 * SWARM_FILE_LIMITS.bytes) throw tooLarge(path, sizeBytes)
-  let text: string
-  try {
-    text = decodeText(readBytes(path, 2 * SWARM_FILE_LIMITS.bytes), path)
-  } catch (error) {
-    if (error instanceof ValueError) throw new CliError(error.message)
-    throw error
-  }
+  const text = orExplain(() => decodeText(readBytes(path, 2 * SWARM_FILE_LIMITS.bytes), path))
   return parseSwarmFile(text, path)
 }
 
