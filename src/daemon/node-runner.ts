@@ -6,6 +6,7 @@ import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { poll } from '../lib/poll.ts'
+import { withinTime } from '../lib/within-time.ts'
 import type { ClusterNode } from './cluster-node.ts'
 
 const REMOVE_CONTAINERS_TIMEOUT_MS = 60_000
@@ -94,19 +95,13 @@ export class NodeRunner {
   /** Removes the containers and the data plane of a node that has left its cluster. Never throws: errors are logged. */
   async removeContainers(node: ClusterNode): Promise<void> {
     const { retireDataPlane, clock, log } = this.#options
-    const limit = new AbortController()
-    const timer = clock.setTimer(REMOVE_CONTAINERS_TIMEOUT_MS, () => limit.abort())
     const warn = (error: unknown): void =>
       log.warn({ reason: errorMessage(error) }, 'could not remove all containers and networks of the swarm')
-    try {
-      await node.removeContainers(limit.signal).catch(warn)
-      if (!limit.signal.aborted) await Promise.race([retireDataPlane(), once(limit.signal, 'abort')])
-      if (limit.signal.aborted) throw new CodedError('LEAVE_TIMEOUT', 'it took longer than a minute')
-    } catch (error) {
-      warn(error)
-    } finally {
-      timer.cancel()
-    }
+    await withinTime(clock, REMOVE_CONTAINERS_TIMEOUT_MS, undefined, async (limit) => {
+      await node.removeContainers(limit).catch(warn)
+      if (!limit.aborted) await Promise.race([retireDataPlane(), once(limit, 'abort')])
+      if (limit.aborted) throw new CodedError('LEAVE_TIMEOUT', 'it took longer than a minute')
+    }).catch(warn)
   }
 
   async #onFailure(node: ClusterNode, error: unknown): Promise<void> {

@@ -8,6 +8,7 @@ import { sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { unlessAborted } from '../lib/scope.ts'
 import { Turns } from '../lib/turns.ts'
+import { withinTime } from '../lib/within-time.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
@@ -429,14 +430,10 @@ export class Swarmd {
   /** For `leave --force` on a manager: leaves the consensus group, if the other managers answer in time. */
   async #leaveConsensus(node: ClusterNode): Promise<void> {
     const { clock, log } = this.#options
-    const limit = new AbortController()
-    const timer = clock.setTimer(RESIGN_TIMEOUT_MS, () => limit.abort())
     try {
-      await node.leaveConsensus(limit.signal)
+      await withinTime(clock, RESIGN_TIMEOUT_MS, undefined, (limit) => node.leaveConsensus(limit))
     } catch (error) {
       log.warn({ reason: errorMessage(error) }, 'could not leave the consensus group; leaving the swarm without it')
-    } finally {
-      timer.cancel()
     }
   }
 }

@@ -103,3 +103,9 @@ export function containsCidr(outer: Cidr, inner: Cidr): boolean {
 export function overlaps(a: Cidr, b: Cidr): boolean {
   return containsCidr(a, b) || containsCidr(b, a)
 }
+
+/** The notation of `formatAddress`, for programs that print IPv6 addresses in full, such as `conntrack`. Other text stays as it is. */
+export function shortAddress(text: string): string {
+  const address = text.includes(':') ? parseAddress(text) : undefined
+  return address ? formatAddress(address) : text
+}

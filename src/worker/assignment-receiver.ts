@@ -1,14 +1,13 @@
 // Acts on the leader's assignments: stores them, hands tasks to the task manager and records to the data plane, and reports the statuses
 // that the leader lacks.
 
-import { ATTACHMENT_MESSAGES, isFenced } from '../api/object-facts.ts'
+import { ATTACHMENT_MESSAGES, isAttachment, isFenced } from '../api/object-facts.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { type Holdings, statusDigest } from '../api/resumption.ts'
 import { compareTaskStates } from '../api/spec.ts'
 import { type Clock, formatTime, parseTime } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
 import { type AssignmentSet, type AssignmentsMessage, replacesObjects } from './assignment-set.ts'
-import { isAttachment } from './attachments.ts'
 import type { DataPlaneLink } from './data-plane-link.ts'
 import type { LeaderContact } from './leader-contact.ts'
 import type { Session } from './session.ts'

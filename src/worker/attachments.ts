@@ -21,10 +21,6 @@ type Send = (message: WorkerMessage) => void
 const ANSWER_TIMEOUT_MS = 25_000
 const SWEEP_MS = 60_000
 
-export function isAttachment(task: Task): boolean {
-  return task.spec.NetworkAttachmentSpec !== undefined
-}
-
 export class Attachments {
   readonly #clock: Clock
   readonly #random: Random

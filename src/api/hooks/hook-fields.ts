@@ -1,6 +1,7 @@
 // Reads the JSON in a label that holds hooks. No error repeats a value, because values may be passwords.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { tryJson } from '../../lib/try-json.ts'
 import { LIMITS } from '../limits.ts'
 import { isRecord } from '../spec-equality.ts'
 
@@ -10,7 +11,7 @@ const MAX_QUOTED = 40
 
 /** @throws {ValueError} unless the text is a JSON list of 1 to `most` objects */
 export function hookObjects(text: string, most: number): readonly JsonObject[] {
-  const list = json(text)
+  const list = tryJson(text)
   if (!Array.isArray(list) || list.length === 0 || !list.every(isRecord))
     throw new ValueError('must be a JSON list of objects, such as [{"command":["./migrate"]}]')
   if (list.length > most) throw new ValueError(`has ${list.length} steps, and the limit is ${most}`)
@@ -19,7 +20,7 @@ export function hookObjects(text: string, most: number): readonly JsonObject[] {
 
 /** The values of all variables in a label with hooks, for removing them from texts. */
 export function hookValues(text: string): readonly string[] {
-  const list = json(text)
+  const list = tryJson(text)
   const environments = Array.isArray(list) ? list.filter(isRecord).map(({ environment }) => environment) : []
   return environments.filter(isRecord).flatMap((variables) => Object.values(variables).map(String))
 }
@@ -83,12 +84,4 @@ function isVariable([name, value]: readonly [string, unknown]): boolean {
 /** Whether Linux can pass the value to a program. */
 function isArgument(value: unknown): value is string {
   return typeof value === 'string' && !value.includes('\0') && Buffer.byteLength(value) <= LIMITS.argumentBytes
-}
-
-function json(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown
-  } catch {
-    return undefined
-  }
 }

@@ -1,5 +1,8 @@
 // Parsers for the values of the labels in containers.ts. Each parser returns undefined for an invalid value.
 
+import { tryJson } from '../../lib/try-json.ts'
+import { isRecord } from '../spec-equality.ts'
+
 /**
  * Fields that a label sets in the body of the engine's POST /containers/create. `config` contains fields of the top
  * level, `host` contains fields of `HostConfig`.
@@ -24,24 +27,12 @@ export function bytes(value: string): number | undefined {
 
 export const LIST = 'separated by commas, or a JSON list'
 
-function json(value: string): unknown {
-  try {
-    return JSON.parse(value) as unknown
-  } catch {
-    return undefined
-  }
-}
-
 function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== ''
 }
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 export function texts(value: string): readonly string[] | undefined {
-  const items = value.startsWith('[') ? json(value) : value.split(',').map((item) => item.trim())
+  const items = value.startsWith('[') ? tryJson(value) : value.split(',').map((item) => item.trim())
   return Array.isArray(items) && items.length > 0 && items.every(isText) ? items : undefined
 }
 
@@ -49,8 +40,8 @@ export const PAIRS = 'NAME=VALUE separated by commas, or a JSON object of texts'
 
 export function pairs(value: string): Readonly<Record<string, string>> | undefined {
   if (value.startsWith('{')) {
-    const object = json(value)
-    if (!isObject(object)) return undefined
+    const object = tryJson(value)
+    if (!isRecord(object)) return undefined
     return Object.values(object).every((item) => typeof item === 'string')
       ? (object as Record<string, string>)
       : undefined
@@ -97,16 +88,16 @@ const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every
 
 /** Parses a JSON list of Docker's DeviceRequest objects. */
 export function deviceRequests(value: string): readonly DeviceRequest[] | undefined {
-  const list = json(value)
+  const list = tryJson(value)
   if (!Array.isArray(list) || list.length === 0) return undefined
   const isRequest = (item: unknown): item is DeviceRequest =>
-    isObject(item) &&
+    isRecord(item) &&
     Object.keys(item).every((key) => ['Driver', 'Count', 'DeviceIDs', 'Capabilities', 'Options'].includes(key)) &&
     ['string', 'undefined'].includes(typeof item.Driver) &&
     (item.Count === undefined || (Number.isInteger(item.Count) && Number(item.Count) >= -1)) &&
     (item.DeviceIDs === undefined || isTexts(item.DeviceIDs)) &&
     (item.Capabilities === undefined || (Array.isArray(item.Capabilities) && item.Capabilities.every(isTexts))) &&
-    (item.Options === undefined || isObject(item.Options))
+    (item.Options === undefined || isRecord(item.Options))
   return list.every(isRequest) ? list : undefined
 }
 
@@ -123,8 +114,8 @@ const BLKIO: Readonly<Record<string, string>> = {
 
 /** Parses a JSON object with the keys of Compose's blkio_config. */
 export function blkio(value: string): EngineFields | undefined {
-  const object = json(value)
-  if (!isObject(object) || Object.keys(object).some((key) => !Object.hasOwn(BLKIO, key))) return undefined
+  const object = tryJson(value)
+  if (!isRecord(object) || Object.keys(object).some((key) => !Object.hasOwn(BLKIO, key))) return undefined
   const fields: Record<string, unknown> = {}
   for (const [key, item] of Object.entries(object)) {
     if (key === 'weight') {
@@ -135,7 +126,7 @@ export function blkio(value: string): EngineFields | undefined {
     const amount = key === 'weight_device' ? 'weight' : 'rate'
     if (
       !Array.isArray(item) ||
-      !item.every((one) => isObject(one) && isText(one.path) && Number.isInteger(one[amount]))
+      !item.every((one) => isRecord(one) && isText(one.path) && Number.isInteger(one[amount]))
     ) {
       return undefined
     }

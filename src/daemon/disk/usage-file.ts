@@ -3,17 +3,14 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { writeFileDurably } from '../../lib/durable-file.ts'
+import { unlessMissing } from '../../lib/errors.ts'
 import type { HistoryStorage } from '../../worker/usage/usage-monitor.ts'
 
 /** @param directory the folder with this node's state; it is deleted when the node leaves the cluster */
 export function usageFile(directory: string): HistoryStorage {
   const path = join(directory, 'usage')
   return {
-    read: () =>
-      readFile(path).catch((error: NodeJS.ErrnoException) => {
-        if (error.code !== 'ENOENT') throw error
-        return undefined
-      }),
+    read: () => readFile(path).catch(unlessMissing),
     write: (bytes) => writeFileDurably(path, bytes, 0o600),
   }
 }

@@ -3,6 +3,7 @@
 
 import { BEFORE_HOOK_OUTPUT } from '../../api/hooks/task-hooks.ts'
 import { settingOf } from '../../api/settings/table.ts'
+import { isRecord } from '../../api/spec-equality.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 
 const REDACTED = '<redacted>'
@@ -45,7 +46,7 @@ function redactWith(value: unknown, words: readonly string[]): unknown {
 function redactField(name: string, value: unknown, words: readonly string[]): unknown {
   if (Array.isArray(value) && name === 'Env') return value.map((entry) => `${String(entry).split('=')[0]}=${REDACTED}`)
   if (Array.isArray(value) && LISTS.has(name)) return value.map(() => REDACTED)
-  if (MAPS.has(name) && isMap(value)) {
+  if (MAPS.has(name) && isRecord(value)) {
     const kept = (key: string, inner: unknown) =>
       KNOWN_NAMES.test(key) && !settingOf('service', key)?.holdsEnvironment ? redactWith(inner, words) : REDACTED
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, kept(key, inner)]))
@@ -54,10 +55,6 @@ function redactField(name: string, value: unknown, words: readonly string[]): un
   if (name === 'Output' && value !== '') return REDACTED
   if (SECRET_NAMES.test(name) && value !== null) return REDACTED
   return redactWith(value, words)
-}
-
-function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 const PATTERNS: readonly (readonly [RegExp, string])[] = [

@@ -8,6 +8,7 @@ import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { withinTime } from '../../lib/within-time.ts'
 import { type DesiredChange, DesiredStore } from '../records/desired-state.ts'
 import {
   type DataPlane,
@@ -188,15 +189,13 @@ export class NetClient implements DataPlane, WitnessControl {
     request: ControlCalls[Name]['request'],
   ): Promise<ControlCalls[Name]['answer'] | undefined> {
     const { socketPath, clock, log } = this.#options
-    const late = new AbortController()
-    const timer = clock.setTimer(2 * WITNESS_ANSWER_MS, () => late.abort())
     try {
-      return await callControl(socketPath, name, request, late.signal)
+      return await withinTime(clock, 2 * WITNESS_ANSWER_MS, undefined, (late) =>
+        callControl(socketPath, name, request, late),
+      )
     } catch (error) {
       log.debug({ call: name, reason: errorMessage(error) }, 'swarmd-net has no witness')
       return undefined
-    } finally {
-      timer.cancel()
     }
   }
 

@@ -7,6 +7,7 @@ import { statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import type { Clock } from '../../lib/clock.ts'
 import { SystemRandom } from '../../lib/random.ts'
+import { signalProcess } from '../../lib/signal-process.ts'
 
 export interface CommandResult {
   readonly status: number
@@ -122,11 +123,7 @@ class Shell {
 
   kill(): void {
     this.close()
-    try {
-      process.kill(-this.#pid, 'SIGKILL')
-    } catch {
-      // the shell and its program have just ended
-    }
+    signalProcess(-this.#pid, 'SIGKILL')
   }
 }
 

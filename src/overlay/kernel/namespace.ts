@@ -1,7 +1,7 @@
 // Creates the data plane's network namespace, and restores its name if somebody deleted it.
 
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises'
-import { errorCode } from '../../lib/errors.ts'
+import { unlessMissing } from '../../lib/errors.ts'
 import { type Commands, succeed } from './commands.ts'
 
 export class DataPlaneNamespace {
@@ -25,9 +25,7 @@ export class DataPlaneNamespace {
       return false
     }
     // a name that no longer leads to a namespace is an ordinary file, which must be deleted first
-    await unlink(this.#commands.dataPlanePath).catch((error: unknown) => {
-      if (errorCode(error) !== 'ENOENT') throw error
-    })
+    await unlink(this.#commands.dataPlanePath).catch(unlessMissing)
     if (this.#handle) {
       await writeFile(this.#commands.dataPlanePath, '')
       const source = `/proc/${process.pid}/fd/${this.#handle.fd}`

@@ -4,6 +4,7 @@
 import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
 import { poll } from '../../lib/poll.ts'
+import { signalProcess } from '../../lib/signal-process.ts'
 import { hostCommand } from '../kernel/host-command.ts'
 import { stateLockPath } from './instance.ts'
 
@@ -18,7 +19,7 @@ export async function endRival(stateDirectory: string, clock: Clock, log: Log): 
     for (const pid of pids.filter((one) => !told.has(one))) {
       log.info({ pid }, 'stopping a process of an earlier swarmd-net')
       told.add(pid)
-      terminate(pid)
+      signalProcess(pid, 'SIGTERM')
     }
     return pids.length === 0
   })
@@ -29,12 +30,4 @@ async function lockHolders(stateDirectory: string): Promise<readonly number[]> {
   const { stdout } = await hostCommand('')(['ss', '-Hlpx'])
   const line = stdout.split('\n').find((one) => one.includes(name)) ?? ''
   return [...line.matchAll(/,pid=(\d+),/g)].map(([, pid]) => Number(pid))
-}
-
-function terminate(pid: number): void {
-  try {
-    process.kill(pid, 'SIGTERM')
-  } catch {
-    // it has just ended
-  }
 }

@@ -7,6 +7,7 @@ import { type Clock, type Timer, untilMultipleMs } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { nodeProgram } from '../../lib/node-program.ts'
+import { signalProcess } from '../../lib/signal-process.ts'
 import { type FromHolder, type FromServer, HOLDER_PROTOCOL, type OpenFailure } from './holder-protocol.ts'
 import { type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
 import type { OpenerMessage } from './socket-opener.ts'
@@ -225,7 +226,7 @@ export class Holder {
             'killing the server process: it does not answer',
           )
           this.#heardMs = clock.nowMs()
-          kill(this.#serverPid)
+          signalProcess(this.#serverPid, 'SIGKILL')
         } else this.#send(channel, { kind: 'ping' })
       }
       this.#watchTimer = clock.setTimer(untilMultipleMs(clock.nowMs(), PING_EVERY_MS), look)
@@ -235,14 +236,6 @@ export class Holder {
   }
 
   #watchTimer: Timer | undefined
-}
-
-function kill(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL')
-  } catch {
-    // the process has already ended
-  }
 }
 
 /** Exported for its test. */

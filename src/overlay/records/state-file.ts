@@ -5,7 +5,7 @@
 import { type FileHandle, mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { parseChecked, withChecksum } from '../../lib/checksum.ts'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { errorMessage, unlessMissing } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { Turns } from '../../lib/turns.ts'
 import { type DesiredChange, DesiredStore } from './desired-state.ts'
@@ -127,10 +127,5 @@ function lineOf(value: Header | DesiredChange): string {
 }
 
 async function readText(path: string): Promise<string> {
-  try {
-    return await readFile(path, 'utf8')
-  } catch (error) {
-    if (errorCode(error) === 'ENOENT') return ''
-    throw error
-  }
+  return (await readFile(path, 'utf8').catch(unlessMissing)) ?? ''
 }

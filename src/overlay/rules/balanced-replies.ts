@@ -3,7 +3,7 @@
 // between containers.) So this node notes each connection that it translates. Rules take the replies to noted connections off the bridge
 // and pass them to the node's IP stack, where conntrack translates them. All other packets stay on the bridge, untracked.
 
-import { formatAddress, type IpFamily, parseAddress } from '../../lib/cidr.ts'
+import { type IpFamily, shortAddress } from '../../lib/cidr.ts'
 import { DATA_PLANE_TABLE } from '../records/data-plane-config.ts'
 
 /**
@@ -148,7 +148,8 @@ export function noteKnown(listing: string, virtualIps: ReadonlySet<string>): str
   const elements = { 4: new Set<string>(), 6: new Set<string>() }
   for (const line of virtualIps.size === 0 ? [] : listing.split('\n')) {
     const [, protocol, state, asked = '', from = '', to = '', sport, dport] = FLOW.exec(line) ?? []
-    if (protocol === undefined || asked === from || OVER.has(state ?? '') || !virtualIps.has(normal(asked))) continue
+    if (protocol === undefined || asked === from || OVER.has(state ?? '') || !virtualIps.has(shortAddress(asked)))
+      continue
     const key = `${from} . ${protocol} . ${sport} . ${to} . ${dport}`
     elements[from.includes(':') ? 6 : 4].add(`${key} timeout ${state === 'ESTABLISHED' ? LASTING : PASSING}`)
   }
@@ -157,10 +158,4 @@ export function noteKnown(listing: string, virtualIps: ReadonlySet<string>): str
       ? []
       : [`add element bridge ${BALANCED_TABLE} balanced${family} { ${[...elements[family]].join(', ')} }\n`],
   ).join('')
-}
-
-/** The short form of an address, as in `virtualIps`. `conntrack` prints IPv6 addresses in full. */
-function normal(text: string): string {
-  const address = text.includes(':') ? parseAddress(text) : undefined
-  return address ? formatAddress(address) : text
 }

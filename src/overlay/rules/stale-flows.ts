@@ -3,7 +3,7 @@
 // end point. A TCP connection is deleted later: when the end point's record was removed or its node is down. The client's next packet is
 // then answered with a reset, so that the client notices at once.
 
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { shortAddress } from '../../lib/cidr.ts'
 
 export type FlowFlush =
   /** Deletes UDP flows to this end point. */
@@ -140,7 +140,7 @@ function flowsIn(listing: string): readonly Flow[] {
   return listing.split('\n').flatMap((line): readonly Flow[] => {
     const [, protocol, state = '', to = '', port, from = ''] = FLOW.exec(line) ?? []
     if (protocol !== 'tcp' && protocol !== 'udp') return []
-    return [{ protocol, state, to: plain(to), port: Number(port), from: plain(from) }]
+    return [{ protocol, state, to: shortAddress(to), port: Number(port), from: shortAddress(from) }]
   })
 }
 
@@ -151,9 +151,4 @@ function familyOf(address: string): (typeof FAMILIES)[number] {
 function staleness(gone: ReadonlySet<string>, kept: readonly string[] | undefined): (address: string) => boolean {
   const stay = kept && new Set(kept)
   return (address) => gone.has(address) || stay?.has(address) === false
-}
-
-function plain(text: string): string {
-  const address = text.includes(':') ? parseAddress(text) : undefined
-  return address ? formatAddress(address) : text
 }

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { poll } from '../../lib/poll.ts'
+import { signalProcess } from '../../lib/signal-process.ts'
 import type { Command } from '../kernel/host-command.ts'
 import type { TunnelDriver } from './driver.ts'
 import type { DeviceChange, ObservedDevice } from './plan.ts'
@@ -104,7 +105,7 @@ export class UserspaceDriver implements TunnelDriver {
     const pid = await this.#pid(name)
     const hasEnded = async (): Promise<boolean> => (await this.#pid(name)) === undefined
     if (pid !== undefined && !(await poll(clock, { everyMs: READY_POLL_MS, withinMs: ENDED_WITHIN_MS }, hasEnded)))
-      kill(pid)
+      signalProcess(pid, 'SIGKILL')
     await rm(this.#pidFile(name), { force: true })
     await rm(join(directory, `${name}.sock`), { force: true })
   }
@@ -129,13 +130,5 @@ export class UserspaceDriver implements TunnelDriver {
 
   #pidFile(name: string): string {
     return join(this.#options.directory, `${name}.pid`)
-  }
-}
-
-function kill(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL')
-  } catch {
-    // the process has already ended
   }
 }

@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { variableOf, variableValue, variableValueProblem } from '../../api/secret-variables.ts'
 import type { ContainerSpec, Driver, FileTarget, SecretReference } from '../../api/spec.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
-import { errorMessage } from '../../lib/errors.ts'
+import { errorMessage, unlessMissing } from '../../lib/errors.ts'
 import { type TaskOrder, taskFailed } from '../executor.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './engine-security.ts'
@@ -73,12 +73,8 @@ export class TaskFiles {
 
   /** What `store` has stored; undefined if there is nothing. */
   async load<T>(taskId: string, name: string): Promise<T | undefined> {
-    try {
-      return JSON.parse(await readFile(this.pathOf(taskId, name), 'utf8')) as T
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-      throw error
-    }
+    const text = await readFile(this.pathOf(taskId, name), 'utf8').catch(unlessMissing)
+    return text === undefined ? undefined : (JSON.parse(text) as T)
   }
 
   pathOf(taskId: string, name: string): string {

@@ -5,7 +5,7 @@ import { constants } from 'node:fs'
 import { type FileHandle, lstat, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Clock, sleep } from '../../lib/clock.ts'
-import { errorCode } from '../../lib/errors.ts'
+import { unlessMissing } from '../../lib/errors.ts'
 
 interface LogFile {
   readonly name: string
@@ -104,8 +104,4 @@ export class RollingLog {
     )
     return (await names()).join() === before.join() ? files.flat() : this.#files()
   }
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (errorCode(error) !== 'ENOENT') throw error
 }

@@ -2,7 +2,7 @@
 
 import { mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { errorCode } from '../../../lib/errors.ts'
+import { unlessMissing } from '../../../lib/errors.ts'
 
 export interface RotatedFileOptions {
   readonly path: string
@@ -67,8 +67,4 @@ export class RotatedFile {
   #pathOf(age: number): string {
     return age === 0 ? this.#options.path : `${this.#options.path}.${age}`
   }
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (errorCode(error) !== 'ENOENT') throw error
 }

@@ -1,0 +1,10 @@
+// JSON from a source that may hold anything.
+
+/** undefined if the text is not JSON */
+export function tryJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
