@@ -1,5 +1,6 @@
 // /nodes, /secrets and /configs. retirement-routes.ts removes nodes.
 
+import type { ObjectsByKind } from '../../../api/objects.ts'
 import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
 import type { Decoder } from '../../../api/validation/decode.ts'
 import { configSpecDecoder, nodeSpecDecoder, secretSpecDecoder } from '../../../api/validation/object-decoders.ts'
@@ -87,13 +88,58 @@ function templatingSince137(call: Call, what: string, templating: unknown): void
   }
 }
 
-/** Routes that update and remove secrets or configs. */
-function changeRoutes(
+/** How secrets and configs differ. */
+interface Collection<K extends 'secret' | 'config', Spec> {
+  readonly kind: K
+  readonly filters: readonly string[]
+  readonly decoder: Decoder<Spec>
+  readonly create: (context: ReturnType<typeof controlOf>, spec: Spec) => Promise<string>
+  readonly encode: (object: ObjectsByKind[K]) => string
+}
+
+function routesOf<K extends 'secret' | 'config', Spec extends SecretSpec | ConfigSpec>(
   server: ServerContext,
-  kind: 'secret' | 'config',
-  decoder: Decoder<SecretSpec | ConfigSpec>,
+  { kind, filters, decoder, create, encode }: Collection<K, Spec>,
 ): readonly Route[] {
   return [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: `/${kind}s`,
+      action: 'read',
+      object: kind,
+      handle: async (call, state) => {
+        const objects = listSecretsOrConfigs(state.view, kind, parseFilters(parameter(call, 'filters'), filters))
+        await sendList(
+          call,
+          server.clock,
+          // Configs may be large, so each is encoded only when it is sent.
+          (function* () {
+            for (const object of objects) yield encode(object)
+          })(),
+        )
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: `/${kind}s/create`,
+      action: 'deploy',
+      object: kind,
+      handle: async (call, state) => {
+        const spec = decodeJson(call, decoder, { untyped: true })
+        templatingSince137(call, kind, spec.Templating)
+        sendJson(call, 201, { ID: await create(controlOf(server, state, call), spec) })
+      },
+    },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: `/${kind}s/{id}`,
+      action: 'read',
+      object: kind,
+      handle: async (call, state) => sendJsonText(call, 200, encode(find(state.view, kind, call.id))),
+    },
     {
       place: 'leader',
       method: 'POST',
@@ -121,83 +167,21 @@ function changeRoutes(
 }
 
 export function secretRoutes(server: ServerContext): readonly Route[] {
-  return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/secrets',
-      action: 'read',
-      object: 'secret',
-      handle: async (call, state) => {
-        const filters = parseFilters(parameter(call, 'filters'), SECRET_FILTERS)
-        await sendList(call, server.clock, listSecretsOrConfigs(state.view, 'secret', filters).map(encodeSecret))
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/secrets/create',
-      action: 'deploy',
-      object: 'secret',
-      handle: async (call, state) => {
-        const spec = decodeJson(call, secretSpecDecoder, { untyped: true })
-        templatingSince137(call, 'secret', spec.Templating)
-        sendJson(call, 201, { ID: await createSecret(controlOf(server, state, call), spec) })
-      },
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/secrets/{id}',
-      action: 'read',
-      object: 'secret',
-      handle: async (call, state) => sendJsonText(call, 200, encodeSecret(find(state.view, 'secret', call.id))),
-    },
-    ...changeRoutes(server, 'secret', secretSpecDecoder),
-  ]
+  return routesOf(server, {
+    kind: 'secret',
+    filters: SECRET_FILTERS,
+    decoder: secretSpecDecoder,
+    create: createSecret,
+    encode: encodeSecret,
+  })
 }
 
 export function configRoutes(server: ServerContext): readonly Route[] {
-  return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/configs',
-      action: 'read',
-      object: 'config',
-      handle: async (call, state) => {
-        const filters = parseFilters(parameter(call, 'filters'), CONFIG_FILTERS)
-        const configs = listSecretsOrConfigs(state.view, 'config', filters)
-        await sendList(
-          call,
-          server.clock,
-          // Configs may be large, so each is encoded only when it is sent.
-          (function* () {
-            for (const config of configs) yield encodeConfig(config)
-          })(),
-        )
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/configs/create',
-      action: 'deploy',
-      object: 'config',
-      handle: async (call, state) => {
-        const spec = decodeJson(call, configSpecDecoder, { untyped: true })
-        templatingSince137(call, 'config', spec.Templating)
-        sendJson(call, 201, { ID: await createConfig(controlOf(server, state, call), spec) })
-      },
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/configs/{id}',
-      action: 'read',
-      object: 'config',
-      handle: async (call, state) => sendJsonText(call, 200, encodeConfig(find(state.view, 'config', call.id))),
-    },
-    ...changeRoutes(server, 'config', configSpecDecoder),
-  ]
+  return routesOf(server, {
+    kind: 'config',
+    filters: CONFIG_FILTERS,
+    decoder: configSpecDecoder,
+    create: createConfig,
+    encode: encodeConfig,
+  })
 }
