@@ -1,12 +1,13 @@
 // Protects what a machine in no cluster still has of an earlier one, because its identity or membership file is lost. A Raft log
 // there may be the cluster's only copy, so `swarm init`, `join` and a restore never delete it.
 
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { mkdir, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { Clock } from '../lib/clock.ts'
-import { CodedError, errorCode } from '../lib/errors.ts'
+import { CodedError } from '../lib/errors.ts'
 import { levelPaths } from '../lib/level-file.ts'
 import type { Log } from '../lib/log.ts'
+import { namesIn } from '../lib/names-in.ts'
 import { withCopy } from './identity/mirrored-file.ts'
 
 export interface EarlierStateOptions {
@@ -75,15 +76,6 @@ export class EarlierState {
 
   async #hasRaftLog(): Promise<boolean> {
     return (await namesIn(this.#options.raftLog)).length > 0
-  }
-}
-
-async function namesIn(directory: string): Promise<readonly string[]> {
-  try {
-    return await readdir(directory)
-  } catch (error) {
-    if (errorCode(error) === 'ENOENT') return []
-    throw error
   }
 }
 

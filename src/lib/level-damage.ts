@@ -1,13 +1,14 @@
 // Examines a LevelDB directory without changing it. LevelDB itself skips damaged parts of its log in silence, does not compare the
 // checksums of tables, and takes a directory without CURRENT for a new one. Its start then deletes the evidence.
 
-import { readdir, readFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CodedError, errorCode } from './errors.ts'
 import { type LevelVersion, levelName, levelNumbers } from './level-bytes.ts'
 import { batchVersions, decodeManifest, type LevelManifest, readLevelLog } from './level-log.ts'
 import type { SyncedPosition } from './level-mark.ts'
 import { blockVersions, checkLevelTable, dataBlocks } from './level-table.ts'
+import { namesIn } from './names-in.ts'
 
 /**
  * Accepts a new directory, and one whose last write was interrupted.
@@ -97,14 +98,5 @@ function asFarAsReadable(read: () => void): void {
     read()
   } catch (error) {
     if (errorCode(error) !== 'LEVEL_MALFORMED') throw error
-  }
-}
-
-async function namesIn(directory: string): Promise<readonly string[]> {
-  try {
-    return await readdir(directory)
-  } catch (error) {
-    if (errorCode(error) === 'ENOENT') return []
-    throw error
   }
 }

@@ -1,8 +1,9 @@
 // Moves damaged files out of the way, so that new ones can take their place. Nothing deletes them: they may be the last copy.
 
 import { existsSync } from 'node:fs'
-import { mkdir, open, rename } from 'node:fs/promises'
+import { mkdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { syncFolder } from './durable-file.ts'
 
 /**
  * Moves those of `paths` that exist, in their order, into a new folder `damaged-TIME` beside the first. When the promise resolves, the move
@@ -19,13 +20,6 @@ export async function setAside(paths: readonly string[], wallMs: number): Promis
   const folder = join(parent, `damaged-${time}`)
   await mkdir(folder, { recursive: true, mode: 0o700 })
   for (const path of present) await rename(path, join(folder, basename(path)))
-  for (const path of [folder, parent]) {
-    const directory = await open(path, 'r')
-    try {
-      await directory.sync()
-    } finally {
-      await directory.close()
-    }
-  }
+  for (const path of [folder, parent]) await syncFolder(path)
   return folder
 }
