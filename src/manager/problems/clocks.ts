@@ -6,6 +6,7 @@ import { countText } from '../../lib/count-text.ts'
 import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
 import { BACKDATE_MS } from '../../lib/x509-node.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import { ofNode } from './problem.ts'
 
 const UNITS: readonly (readonly [name: string, ms: number])[] = [
@@ -28,7 +29,7 @@ export function clockProblems(view: StoreView): readonly ProblemJson[] {
     return ofNode(node, 'clock', {
       Kind: 'clock',
       Severity: endsConnections ? 'critical' : 'warning',
-      Summary: `the clock of node ${nameOf(node)} is ${spanText(Math.abs(byMs))} ${byMs > 0 ? 'ahead of' : 'behind'} that of node ${nameOf(usual)}`,
+      Summary: `the clock of node ${nodeName(view, node.id)} is ${spanText(Math.abs(byMs))} ${byMs > 0 ? 'ahead of' : 'behind'} that of node ${nodeName(view, usual.id)}`,
       Cause: endsConnections ? "nodes may refuse each other's certificates" : '',
       Advice:
         'Compare `date -u` on both, and synchronize the wrong clock, for example with `timedatectl set-ntp true`.',
@@ -47,10 +48,6 @@ function usualNode(nodes: readonly Node[]): Node {
 
 function aheadMs({ clockAheadMs = 0 }: Node): number {
   return clockAheadMs
-}
-
-function nameOf({ id, description }: Node): string {
-  return description.Hostname || id
 }
 
 function spanText(spanMs: number): string {
