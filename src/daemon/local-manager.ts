@@ -151,7 +151,7 @@ export class LocalManager {
     await mkdir(raftDirectory(options.directory), { recursive: true, mode: 0o700 })
     const { directory, identityFile, random, clock, log } = options
     const { unlockKey } = identityFile
-    const recordKeys = new RecordKeyFile(directory, random)
+    const recordKeys = new RecordKeyFile(directory, random, clock)
     let stored = await recordKeys.load(unlockKey)
     const codec = new RecordCodec({ keys: stored.ring, random })
     if (stored.ring.previous?.length) {

@@ -38,7 +38,7 @@ export class RaftFiles {
   constructor(options: RaftFilesOptions) {
     this.#options = options
     this.#log = raftDirectory(options.directory)
-    this.#key = new RecordKeyFile(options.directory, options.random)
+    this.#key = new RecordKeyFile(options.directory, options.random, options.clock)
   }
 
   async hasLog(): Promise<boolean> {

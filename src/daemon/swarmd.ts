@@ -78,9 +78,9 @@ export class Swarmd {
     const { dataPlane, onChange, clock, log } = options
     this.#options = options
     this.#directory = join(options.dataRoot, 'swarm')
-    this.#identityFile = new IdentityFile(this.#directory, options.random)
-    this.#membershipFile = new MembershipFile(this.#directory)
-    const recordKeyFile = new RecordKeyFile(this.#directory, options.random)
+    this.#identityFile = new IdentityFile(this.#directory, options.random, options.clock)
+    this.#membershipFile = new MembershipFile(this.#directory, options.clock)
+    const recordKeyFile = new RecordKeyFile(this.#directory, options.random, options.clock)
     this.#files = { identityFile: this.#identityFile, membershipFile: this.#membershipFile, recordKeyFile }
     this.#earlier = new EarlierState({
       directory: this.#directory,

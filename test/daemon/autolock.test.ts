@@ -30,9 +30,9 @@ const aKey = () => unlockKeyBytes(newUnlockKey(random))!
 
 /** Reads the disk as the start of the daemon does, without Raft. */
 async function start(directory: string, unlockKey?: Uint8Array) {
-  const identityFile = new IdentityFile(directory, random)
+  const identityFile = new IdentityFile(directory, random, clock)
   const identity = await identityFile.load(unlockKey)
-  const recordKeys = new RecordKeyFile(directory, random)
+  const recordKeys = new RecordKeyFile(directory, random, clock)
   const stored = await recordKeys.load(identityFile.unlockKey)
   const codec = new RecordCodec({ keys: stored.ring, random })
   const autolock = new Autolock({ identityFile, recordKeys, codec, stored, clock, log: silentLog })
@@ -42,7 +42,7 @@ async function start(directory: string, unlockKey?: Uint8Array) {
 async function aMachine() {
   const directory = join(root, String(machines++))
   const identity = authority.credentials({ role: 'manager' })
-  await new IdentityFile(directory, random).save(identity)
+  await new IdentityFile(directory, random, clock).save(identity)
   return { directory, ...(await start(directory)), identity }
 }
 

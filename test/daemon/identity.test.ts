@@ -426,7 +426,7 @@ t.test('a port that closes also ends a connection in the middle of its handshake
 })
 
 t.test('the identity on disk is complete, private, and never silently replaced', async (t) => {
-  const file = new IdentityFile(join(directory, 'disk', 'swarm'), random)
+  const file = new IdentityFile(join(directory, 'disk', 'swarm'), random, systemClock)
   t.equal(await file.load(), undefined)
   await file.remove()
   const authority = new TestAuthority()
@@ -476,7 +476,7 @@ t.test('certificates with a life of two minutes are renewed repeatedly during on
   manager.port.onConnection('/session', 'node', echo)
   const { identity: first } = await joinWith(manager.tokens.worker, manager.address)
   const worker = new CurrentIdentity(first)
-  const workerFile = new IdentityFile(join(directory, 'renewal'), random)
+  const workerFile = new IdentityFile(join(directory, 'renewal'), random, systemClock)
   const caller = new Caller(await dial(manager.address, first, '/session'))
   const stop = new AbortController()
   // After a failed attempt, the next one waits for a delay.
@@ -505,7 +505,7 @@ t.test('certificates with a life of two minutes are renewed repeatedly during on
   }
   const running = [
     start(worker, workerFile),
-    start(manager.identity, new IdentityFile(join(directory, 'renewal-manager'), random)),
+    start(manager.identity, new IdentityFile(join(directory, 'renewal-manager'), random, systemClock)),
   ]
   const next = (identity: CurrentIdentity) =>
     new Promise<Identity>((resolve) => {
@@ -629,7 +629,7 @@ t.test('a changed role is renewed at once; an expired certificate is logged with
   const note = (_: unknown, message: string) => void messages.push(message)
   const renewer = new CertificateRenewer({
     identity: current,
-    save: (saved) => new IdentityFile(join(directory, 'role'), random).save(saved),
+    save: (saved) => new IdentityFile(join(directory, 'role'), random, systemClock).save(saved),
     managers: () => [manager.address],
     request: client.request.bind(client),
     clock: systemClock,

@@ -2,16 +2,15 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { foldersWithClearKeys } from '../../src/daemon/identity/clear-keys.ts'
 import { IdentityFile } from '../../src/daemon/identity/identity-file.ts'
 import { MembershipFile, newMembership } from '../../src/daemon/identity/membership-file.ts'
 import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
 import { openNodeFiles } from '../../src/daemon/node-files.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
 import { TestAuthority } from '../support/credentials.ts'
 import { DAMAGES, damageFile, filesBelow } from '../support/file-damage.ts'
 
@@ -22,10 +21,11 @@ const random = new SystemRandom()
 /** A worker that has become a manager. */
 async function promoted(t: Test, unlockKey?: Uint8Array) {
   const directory = t.testdir()
+  const clock = new VirtualClock()
   const files = {
-    identityFile: new IdentityFile(directory, random),
-    membershipFile: new MembershipFile(directory),
-    recordKeyFile: new RecordKeyFile(directory, random),
+    identityFile: new IdentityFile(directory, random, clock),
+    membershipFile: new MembershipFile(directory, clock),
+    recordKeyFile: new RecordKeyFile(directory, random, clock),
   }
   const write = async (role: 'worker' | 'manager', raftId: string): Promise<void> => {
     await files.identityFile.save(authority.credentials({ role }))
@@ -37,14 +37,14 @@ async function promoted(t: Test, unlockKey?: Uint8Array) {
   const older = await filesBelow(directory)
   await write('manager', 'node-1')
   await files.identityFile.seal(unlockKey)
-  const open = () => openNodeFiles(files, new SystemClock(), silentLog)
+  const open = () => openNodeFiles(files, clock, silentLog)
   const contents = async () => [
     (await open()).kind,
     await files.identityFile.load(unlockKey),
     await files.membershipFile.read(),
     await files.recordKeyFile.load(unlockKey),
   ]
-  return { directory, files, older, open, contents }
+  return { directory, files, older, open, contents, clock }
 }
 
 for (const [name, unlockKey] of Object.entries({ clear: undefined, locked: random.bytes(32) })) {
@@ -64,10 +64,10 @@ for (const [name, unlockKey] of Object.entries({ clear: undefined, locked: rando
 }
 
 t.test('the key of an earlier membership does not replace the present one', async (t) => {
-  const { directory, files, older, open } = await promoted(t)
+  const { directory, files, older, open, clock } = await promoted(t)
   const { recordKeyFile } = files
   await recordKeyFile.remove()
-  await delay(5)
+  await clock.advance(5)
   const keys = await recordKeyFile.load(undefined)
   await damageFile(recordKeyFile.path, 'older', older.get('raft.key'))
   await open()

@@ -33,7 +33,7 @@ const files = new RaftFiles({ directory, identityFile: { unlockKey: undefined },
 /** Runs the only member `id` until it has written `texts`. @returns its state */
 async function run(id: string, texts: readonly string[], how?: 'bootstrap' | 'anew'): Promise<readonly string[]> {
   await files.requireUsable(id)
-  const { ring } = await new RecordKeyFile(directory, random).load(undefined)
+  const { ring } = await new RecordKeyFile(directory, random, clock).load(undefined)
   const records = new LevelRecordStore(join(directory, 'raft'), undefined, id)
   const storage = new RaftStorage({ records, codec: new RecordCodec({ keys: ring, random }), clock })
   const stateMachine = new TextList()
@@ -143,7 +143,7 @@ t.test('a member whose whole log is gone or older does not start', async (t) => 
 t.test("a log without its key or its member's id is damage, and no new key is made", async (t) => {
   await lay(whole)
   await t.rejects(files.requireUsable(''), { code: 'RAFT_STATE_LOST', message: /membership.json is older/ })
-  await new RecordKeyFile(directory, random).remove()
+  await new RecordKeyFile(directory, random, clock).remove()
   const before = await filesBelow(directory)
   await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: /raft.key is missing/ })
   t.notOk(await files.canSalvage())

@@ -151,7 +151,7 @@ soakTest('an entry of an unknown format stops a build with an error, and contain
 /** Appends a committed entry to this manager's log, as a newer version would write it. */
 async function appendNewerEntry(directory: string): Promise<void> {
   const random = new SystemRandom()
-  const { ring } = await new RecordKeyFile(directory, random).load(undefined)
+  const { ring } = await new RecordKeyFile(directory, random, new SystemClock()).load(undefined)
   const storage = new RaftStorage({
     records: new LevelRecordStore(join(directory, 'raft')),
     codec: new RecordCodec({ keys: ring, random }),

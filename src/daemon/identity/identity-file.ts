@@ -4,6 +4,7 @@
 import { chmod, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseChecked } from '../../lib/checksum.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { makeFolderDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { openSealed, seal } from '../../lib/key-seal.ts'
@@ -29,15 +30,17 @@ export class IdentityFile implements MirroredFile {
   readonly path: string
   readonly #directory: string
   readonly #random: Random
+  readonly #clock: Clock
   /** Writes the file one change at a time: a renewal of the certificate and a change of the unlock key may coincide. */
   readonly #turns = new Turns()
   #last: Identity | undefined
   #unlockKey: Uint8Array | undefined
 
   /** Creates `directory` (under the data root) when needed, readable by its owner only. */
-  constructor(directory: string, random: Random) {
+  constructor(directory: string, random: Random, clock: Clock) {
     this.#directory = directory
     this.#random = random
+    this.#clock = clock
     this.path = join(directory, FILE_NAME)
   }
 
@@ -126,7 +129,7 @@ export class IdentityFile implements MirroredFile {
     const content = unlockKey
       ? { formatVersion: SEALED_FORMAT, ...shared, sealedKey: seal(unlockKey, CONTEXT, keyPem, this.#random) }
       : { formatVersion: CLEAR_FORMAT, ...shared, keyPem }
-    await writeMirrored(this.path, `${JSON.stringify(content, undefined, 2)}\n`)
+    await writeMirrored(this.path, `${JSON.stringify(content, undefined, 2)}\n`, this.#clock)
     this.#last = identity
   }
 

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { parseChecked } from '../../lib/checksum.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { Turns } from '../../lib/turns.ts'
@@ -54,10 +55,12 @@ export function newRaftId(nodeId: string, random: Random): string {
 
 export class MembershipFile implements MirroredFile {
   readonly path: string
+  readonly #clock: Clock
   readonly #turns = new Turns()
 
-  constructor(directory: string) {
+  constructor(directory: string, clock: Clock) {
     this.path = join(directory, 'membership.json')
+    this.#clock = clock
   }
 
   /** @throws {CodedError} STATE_UNREADABLE */
@@ -89,7 +92,8 @@ export class MembershipFile implements MirroredFile {
   }
 
   #write(membership: Membership): Promise<void> {
-    return writeMirrored(this.path, `${JSON.stringify({ format: FORMAT, ...membership }, undefined, 2)}\n`)
+    const text = `${JSON.stringify({ format: FORMAT, ...membership }, undefined, 2)}\n`
+    return writeMirrored(this.path, text, this.#clock)
   }
 
   #membershipOf(value: unknown): Membership {

@@ -4,6 +4,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseChecked } from '../../lib/checksum.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { openSealed, seal } from '../../lib/key-seal.ts'
 import type { Random } from '../../lib/random.ts'
@@ -27,10 +28,12 @@ export interface StoredKeys {
 export class RecordKeyFile implements MirroredFile {
   readonly path: string
   readonly #random: Random
+  readonly #clock: Clock
 
-  constructor(directory: string, random: Random) {
+  constructor(directory: string, random: Random, clock: Clock) {
     this.path = join(directory, FILE_NAME)
     this.#random = random
+    this.#clock = clock
   }
 
   /**
@@ -64,7 +67,7 @@ export class RecordKeyFile implements MirroredFile {
     const plain = lines.join('')
     const sealed = unlockKeys.map((key) => seal(key, CONTEXT, plain, this.#random))
     const text = sealed.length === 0 ? plain : `${JSON.stringify({ format: SEALED_FORMAT, sealed })}\n`
-    await writeMirrored(this.path, text)
+    await writeMirrored(this.path, text, this.#clock)
   }
 
   isValid(text: string): boolean {
