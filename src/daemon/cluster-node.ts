@@ -47,7 +47,6 @@ import { disksOf } from './disk/disk-level.ts'
 import { unusedImagesFile } from './disk/unused-images-file.ts'
 import { usageFile } from './disk/usage-file.ts'
 import { Engine } from './engine/engine.ts'
-import { foldersWithClearKeys } from './identity/clear-keys.ts'
 import { reportingClock } from './identity/clock-report.ts'
 import { CurrentIdentity, certificateOf, type Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
@@ -223,7 +222,7 @@ export class ClusterNode {
         TLSInfo: this.#tlsInfo(),
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
         ...(this.#managerRole.backups?.problem && { BackupProblem: this.#managerRole.backups.problem }),
-        ...(options.identityFile.unlockKey && clearKeys(directory)),
+        ...(options.identityFile.unlockKey && clearKeys(this.#managerRole.foldersWithClearKeys())),
         ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
         ...this.#memory.description(),
         ...this.#agent.requests.description(),
@@ -506,7 +505,6 @@ export class ClusterNode {
   }
 }
 
-function clearKeys(directory: string): Pick<NodeDescription, 'ClearKeys'> {
-  const folders = foldersWithClearKeys(directory)
+function clearKeys(folders: readonly string[]): Pick<NodeDescription, 'ClearKeys'> {
   return folders.length > 0 ? { ClearKeys: someOf(folders, 3) } : {}
 }

@@ -85,6 +85,11 @@ export class ManagerRole {
     return this.#local?.keysAreSettled === true
   }
 
+  /** What autolock does not protect, because it was set aside. */
+  foldersWithClearKeys(): readonly string[] {
+    return this.#files.foldersWithClearKeys()
+  }
+
   /** The manager's scheduled backups; undefined while this node has no manager. */
   get backups(): ScheduledBackups | undefined {
     return this.#local?.backups

@@ -17,6 +17,7 @@ import { LevelRecordStore } from '../raft/level-record-store.ts'
 import { RaftStorage } from '../raft/raft-storage.ts'
 import { RecordCodec } from '../raft/record-codec.ts'
 import { type SalvagedState, salvageState } from '../raft/salvage-state.ts'
+import { ClearKeys } from './identity/clear-keys.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import { RecordKeyFile } from './identity/record-key-file.ts'
 import { raftDirectory } from './local-manager.ts'
@@ -34,11 +35,17 @@ export class RaftFiles {
   readonly #options: RaftFilesOptions
   readonly #log: string
   readonly #key: RecordKeyFile
+  readonly #clearKeys: ClearKeys
 
   constructor(options: RaftFilesOptions) {
     this.#options = options
     this.#log = raftDirectory(options.directory)
     this.#key = new RecordKeyFile(options.directory, options.random, options.clock)
+    this.#clearKeys = new ClearKeys(options.directory)
+  }
+
+  foldersWithClearKeys(): readonly string[] {
+    return this.#clearKeys.folders()
   }
 
   async hasLog(): Promise<boolean> {
@@ -67,6 +74,7 @@ export class RaftFiles {
     if (folder === undefined) return
     const { path } = this.#key
     if (existsSync(path)) await writeFileDurably(join(folder, basename(path)), await readFile(path), 0o600)
+    this.#clearKeys.searchAgain()
     log.warn({ folder }, 'set the Raft log aside; it contains secrets')
   }
 

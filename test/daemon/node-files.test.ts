@@ -1,9 +1,9 @@
 // A node's identity, membership and keys survive any damage of one file, and the files of older versions stay valid.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { foldersWithClearKeys } from '../../src/daemon/identity/clear-keys.ts'
+import { ClearKeys } from '../../src/daemon/identity/clear-keys.ts'
 import { IdentityFile } from '../../src/daemon/identity/identity-file.ts'
 import { MembershipFile, newMembership } from '../../src/daemon/identity/membership-file.ts'
 import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
@@ -84,10 +84,16 @@ t.test('the key of an earlier membership does not replace the present one', asyn
 
 t.test('folders that were set aside with unsealed keys are found', async (t) => {
   const { directory, files, open } = await promoted(t)
-  t.same(foldersWithClearKeys(directory), [])
+  const keys = new ClearKeys(directory)
+  t.same(keys.folders(), [])
   await damageFile(files.recordKeyFile.path, 'a wrong byte', undefined, 0.9)
   await open()
-  t.match(foldersWithClearKeys(directory), [/damaged-\d+$/])
+  t.same(keys.folders(), [], 'the directory is not read each time')
+  keys.searchAgain()
+  const found = keys.folders()
+  t.match(found, [/damaged-\d+$/])
+  rmSync(found[0]!, { recursive: true })
+  t.same(keys.folders(), [], 'until the user removes them')
 })
 
 t.test('if a file and its copy are damaged, both stay, and the advice deletes nothing', async (t) => {

@@ -3,12 +3,30 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** @param directory the swarm directory under the data root */
-export function foldersWithClearKeys(directory: string): readonly string[] {
-  return namesIn(directory)
-    .filter((name) => /^(damaged|earlier)-\d+$/.test(name))
-    .map((name) => join(directory, name))
-    .filter((folder) => namesIn(folder).some((name) => hasClearKey(name, join(folder, name))))
+/** Searches the directory once. After that, it reads only the folders that it has found, to notice when the user removes them. */
+export class ClearKeys {
+  readonly #directory: string
+  #folders: readonly string[] | undefined
+
+  /** @param directory the swarm directory under the data root */
+  constructor(directory: string) {
+    this.#directory = directory
+  }
+
+  folders(): readonly string[] {
+    this.#folders ??= namesIn(this.#directory)
+      .filter((name) => /^(damaged|earlier)-\d+$/.test(name))
+      .map((name) => join(this.#directory, name))
+    this.#folders = this.#folders.filter((folder) =>
+      namesIn(folder).some((name) => hasClearKey(name, join(folder, name))),
+    )
+    return this.#folders
+  }
+
+  /** Call this after keys were set aside. */
+  searchAgain(): void {
+    this.#folders = undefined
+  }
 }
 
 function hasClearKey(name: string, path: string): boolean {
