@@ -221,6 +221,7 @@ export class ManagerRole {
   async #repair(error: unknown, signal: AbortSignal): Promise<void> {
     const code = errorCode(error)
     if (!isDamage(error) && code !== 'STATE_DIVERGED') throw error
+    if (await this.#files.recoverKey(error)) return
     const { onChange, log } = this.#options
     const reason = errorMessage(error)
     // A new cluster would apply the same log again, and stop at the same entry.

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import type { Clock } from '../lib/clock.ts'
 import { writeFileDurably } from '../lib/durable-file.ts'
@@ -11,14 +11,15 @@ import { salvageLevelDirectory } from '../lib/level-damage.ts'
 import { levelPaths } from '../lib/level-file.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
-import { setAside } from '../lib/set-aside.ts'
+import { findSetAside, setAside } from '../lib/set-aside.ts'
 import { stateLost } from '../raft/damage.ts'
 import { LevelRecordStore } from '../raft/level-record-store.ts'
 import { RaftStorage } from '../raft/raft-storage.ts'
-import { RecordCodec } from '../raft/record-codec.ts'
+import { type KeyRing, RecordCodec, type RecordKey } from '../raft/record-codec.ts'
 import { type SalvagedState, salvageState } from '../raft/salvage-state.ts'
 import { ClearKeys } from './identity/clear-keys.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
+import { withCopy } from './identity/mirrored-file.ts'
 import { RecordKeyFile } from './identity/record-key-file.ts'
 import { raftDirectory } from './local-manager.ts'
 
@@ -58,8 +59,29 @@ export class RaftFiles {
    */
   async requireUsable(raftId: string): Promise<void> {
     if (!(await this.hasLog())) return
-    if (!existsSync(this.#key.path)) throw stateLost(`${this.#key.path} is missing`)
+    if (!existsSync(this.#key.path)) throw stateLost(`${this.#key.path} ${await this.#whyNoKey()}`)
     if (raftId === '') throw stateLost(`membership.json is older than ${this.#log}`)
+  }
+
+  /**
+   * Takes back a key that the log needs, if it was set aside. That happens when somebody puts an old key file without a checksum in place.
+   * @param error why the manager has stopped
+   * @returns whether the manager should start again
+   */
+  async recoverKey(error: unknown): Promise<boolean> {
+    if (!(error instanceof CodedError) || error.code !== 'RAFT_KEY_UNKNOWN') return false
+    const { identityFile, log } = this.#options
+    const { unlockKey } = identityFile
+    for (const path of await findSetAside(withCopy(this.#key.path))) {
+      const found = await this.#key.keysIn(path, unlockKey)
+      if (!found || !keysOf(found).some(({ id }) => id === error.details.keyId)) continue
+      const { ring } = await this.#key.load(unlockKey)
+      const previous = [...(found.previous ?? []), ...keysOf(ring)].filter(({ id }) => id !== found.current.id)
+      await this.#key.write({ current: found.current, previous }, unlockKey ? [unlockKey] : [])
+      log.warn({ path: this.#key.path, from: path }, 'restored the key of the Raft log')
+      return true
+    }
+    return false
   }
 
   async erase(): Promise<void> {
@@ -115,6 +137,13 @@ export class RaftFiles {
     log.warn({ lastIndex: (state.entries.at(-1) ?? state.snapshot).index }, 'kept the readable part of the Raft log')
   }
 
+  async #whyNoKey(): Promise<string> {
+    const [newest] = await findSetAside(withCopy(this.#key.path))
+    // Only a key that has left alone was damaged; one beside a log is the copy that belongs to it.
+    const wasDamaged = newest !== undefined && !existsSync(raftDirectory(dirname(newest)))
+    return wasDamaged ? `is not usable: a damaged one was set aside in ${dirname(newest)}` : 'is missing'
+  }
+
   async #readable(): Promise<(SalvagedState & { readonly codec: RecordCodec }) | undefined> {
     const { identityFile, random } = this.#options
     if (!existsSync(this.#key.path)) return undefined
@@ -123,4 +152,8 @@ export class RaftFiles {
     const salvaged = salvageState(await salvageLevelDirectory(this.#log), codec)
     return salvaged && { ...salvaged, codec }
   }
+}
+
+function keysOf({ current, previous = [] }: KeyRing): readonly RecordKey[] {
+  return [current, ...previous]
 }

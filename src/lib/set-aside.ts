@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { syncFolder } from './durable-file.ts'
+import { namesIn } from './names-in.ts'
 
 /**
  * Moves those of `paths` that exist, in their order, into a new folder `damaged-TIME` beside the first. When the promise resolves, the move
@@ -22,4 +23,15 @@ export async function setAside(paths: readonly string[], wallMs: number): Promis
   for (const path of present) await rename(path, join(folder, basename(path)))
   for (const path of [folder, parent]) await syncFolder(path)
   return folder
+}
+
+/** Where files with these paths are after they were set aside, the newest first. @param paths of one directory */
+export async function findSetAside(paths: readonly [string, ...string[]]): Promise<readonly string[]> {
+  const parent = dirname(paths[0])
+  return (await namesIn(parent))
+    .filter((name) => /^damaged-\d+$/.test(name))
+    .sort()
+    .reverse()
+    .flatMap((folder) => paths.map((path) => join(parent, folder, basename(path))))
+    .filter((path) => existsSync(path))
 }

@@ -3,11 +3,13 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { mendMirrored, withCopy } from '../../src/daemon/identity/mirrored-file.ts'
 import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
 import { RaftFiles } from '../../src/daemon/raft-files.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { setAside } from '../../src/lib/set-aside.ts'
 import { isDamage } from '../../src/raft/damage.ts'
 import { LevelRecordStore } from '../../src/raft/level-record-store.ts'
 import { RaftNode } from '../../src/raft/raft-node.ts'
@@ -148,4 +150,31 @@ t.test("a log without its key or its member's id is damage, and no new key is ma
   await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: /raft.key is missing/ })
   t.notOk(await files.canSalvage())
   t.ok(isSame(await filesBelow(directory), before))
+})
+
+t.test('a damaged key is not called missing', async (t) => {
+  await lay(whole)
+  const folder = await setAside(withCopy(join(directory, 'raft.key')), 1)
+  await t.rejects(run('a', []), { code: 'RAFT_STATE_LOST', message: `a damaged one was set aside in ${folder}` })
+})
+
+t.test('a key that an old file without a checksum has replaced is taken back', async (t) => {
+  const keyFile = new RecordKeyFile(directory, random, clock)
+  const failedStart = (): Promise<unknown> => run('a', []).catch((error: unknown) => error)
+  await lay(whole)
+  for (const id of ['old', 'older']) {
+    await writeFile(keyFile.path, `${id}:${Buffer.alloc(32).toString('base64')}\n`)
+    await mendMirrored(keyFile, clock, silentLog)
+  }
+  const error = await failedStart()
+  t.match(error, { code: 'RAFT_KEY_UNKNOWN' })
+  t.ok(await files.recoverKey(error))
+  await mendMirrored(keyFile, clock, silentLog)
+  t.strictSame(await run('a', []), WRITES)
+
+  await lay(whole)
+  await damageFile(keyFile.path, 'a wrong byte', undefined, 0.5)
+  await setAside([keyFile.path], 1)
+  await keyFile.write({ current: keyFile.newKey() }, [])
+  t.notOk(await files.recoverKey(await failedStart()), 'not from a damaged file')
 })

@@ -3,7 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parseChecked } from '../../lib/checksum.ts'
+import { checked, parseChecked } from '../../lib/checksum.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { openSealed, seal } from '../../lib/key-seal.ts'
@@ -48,12 +48,18 @@ export class RecordKeyFile implements MirroredFile {
       await this.write(ring, unlockKey ? [unlockKey] : [])
       return { ring, unlockKeys: unlockKey ? 1 : 0 }
     }
-    const { plain, unlockKeys } = text.startsWith('{') ? this.#open(text, unlockKey) : { plain: text, unlockKeys: 0 }
-    const [current, ...previous] = plain
-      .trim()
-      .split('\n')
-      .map((line) => this.#parse(line))
-    return { ring: { current: current!, previous }, unlockKeys }
+    return this.#keysOf(text, unlockKey)
+  }
+
+  /** The keys in another file of this kind; undefined if it is damaged, or encrypted with another unlock key. */
+  async keysIn(path: string, unlockKey: Uint8Array | undefined): Promise<KeyRing | undefined> {
+    try {
+      const text = await readFile(path, 'utf8')
+      const isUsable = checked(text).kind === 'intact' || this.isValid(text)
+      return isUsable ? this.#keysOf(text, unlockKey).ring : undefined
+    } catch {
+      return undefined
+    }
   }
 
   /**
@@ -95,6 +101,15 @@ export class RecordKeyFile implements MirroredFile {
       if (errorCode(error) === 'ENOENT') return undefined
       throw this.#unreadable(`cannot be read: ${errorMessage(error)}`, error)
     }
+  }
+
+  #keysOf(text: string, unlockKey: Uint8Array | undefined): StoredKeys {
+    const { plain, unlockKeys } = text.startsWith('{') ? this.#open(text, unlockKey) : { plain: text, unlockKeys: 0 }
+    const [current, ...previous] = plain
+      .trim()
+      .split('\n')
+      .map((line) => this.#parse(line))
+    return { ring: { current: current!, previous }, unlockKeys }
   }
 
   #open(text: string, unlockKey: Uint8Array | undefined): { readonly plain: string; readonly unlockKeys: number } {
