@@ -26,7 +26,7 @@ t.test('a node that all others miss is one problem, which ends when it is down',
   await say('n2', broken(['n1']))
   await say('n3', broken(['n1']))
   t.same(listed(c), ['critical path-broken: the tunnel between node n1 and n2, n3 does not work'])
-  t.match(problemsOf(c), [{ Key: 'node/n1/paths', Cause: /UDP 4789/ }])
+  t.match(problemsOf(c), [{ Key: 'node/n1/paths', Peers: ['n2', 'n3'], Cause: /UDP 4789/ }])
   await c.takeDown('n1')
   t.same(listed(c), ['warning node-down: node n1 is down'])
 })

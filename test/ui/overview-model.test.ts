@@ -5,7 +5,7 @@ import t from 'tap'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../src/api/observe/overview.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { columnsOf, firstOf, tally } from '../../src/ui/model/board.ts'
-import { serviceCondition, taskCondition } from '../../src/ui/model/conditions.ts'
+import { brokenPathsOf, serviceCondition, taskCondition } from '../../src/ui/model/conditions.ts'
 import { jumpTargets } from '../../src/ui/model/jump-targets.ts'
 import { applyOverview, type Picture, shortName } from '../../src/ui/model/picture.ts'
 import { overviewService } from './support/overview-service.ts'
@@ -101,4 +101,14 @@ t.test('the search finds stacks and services by any words of their names', async
   t.same(found('SHOP'), ['shop', 'shop_api', 'shop_web'])
   t.same(found('web sh'), ['shop_web'])
   t.same([shortName('shop_web', 'shop'), shortName('shopping', 'shop'), shortName('_a', '')], ['web', 'shopping', '_a'])
+})
+
+t.test('a node shows the broken paths that end at it, and no others', async (t) => {
+  const problems = [
+    { Key: 'a', Kind: 'path-broken', Object: { ID: 'n1' }, Peers: ['n2'] },
+    { Key: 'b', Kind: 'path-broken', Object: { ID: 'n3' }, Peers: ['n2', 'n4'] },
+    { Key: 'c', Kind: 'clock', Object: { ID: 'n1' } },
+  ] as unknown as readonly ProblemJson[]
+  const shown = ['n1', 'n2', 'n4', 'n5'].map((id) => brokenPathsOf(id, problems).map(({ Key }) => Key))
+  t.same(shown, [['a'], ['a', 'b'], ['b'], []])
 })

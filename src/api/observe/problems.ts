@@ -39,6 +39,8 @@ export interface ProblemJson {
   readonly Kind: ProblemKind
   readonly Severity: Severity
   readonly Object: ProblemObject
+  /** `path-broken`: the ids of the nodes at the other ends */
+  readonly Peers?: readonly string[]
   /** empty for what belongs to no stack */
   readonly Stack: string
   /** one sentence that names the object: "shop_web runs 1 of 3 replicas" */

@@ -94,6 +94,7 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
   return {
     Kind: 'path-broken',
     Severity: 'critical',
+    Peers: [...others].map(({ id }) => id).sort(compareText),
     Summary: `the tunnel between node ${name} and ${someOf(names, NAMED_MAX)} does not work`,
     ...diagnosis(node, name, breaks),
     Command: command('network', 'check'),

@@ -43,6 +43,13 @@ export function nodeCondition({ State, Availability }: OverviewNode): Condition 
   return { word: Availability === 'drain' ? 'drained' : 'paused', tone: 'idle' }
 }
 
+/** The broken paths that end at this node. Each is listed under one of its ends only. */
+export function brokenPathsOf(nodeId: string, problems: readonly ProblemJson[]): readonly ProblemJson[] {
+  return problems.filter(
+    ({ Kind, Object: { ID }, Peers = [] }) => Kind === 'path-broken' && (ID === nodeId || Peers.includes(nodeId)),
+  )
+}
+
 const RUN_TONES: Readonly<Record<RunJson['State'], Tone>> = {
   running: 'busy',
   succeeded: 'good',

@@ -8,7 +8,7 @@ import { apiPath } from '../client/get-json.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
 import { columnsOf } from '../model/board.ts'
-import { nodeCondition } from '../model/conditions.ts'
+import { brokenPathsOf, nodeCondition } from '../model/conditions.ts'
 import { OVERVIEW_LINK } from '../model/place.ts'
 import { NodeAct, TaskTiles } from '../overview/node-board.tsx'
 import { Card } from '../parts/card.tsx'
@@ -24,8 +24,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
   const { picture, status } = useCluster()
   const { ID, Name, Role, Address } = node
   const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
-  // A broken path is listed under one of its ends only.
-  const paths = status.value?.Problems.filter(({ Key }) => /^node\/\w+\/paths$/.test(Key)) ?? []
+  const paths = brokenPathsOf(ID, status.value?.Problems ?? [])
   const tiles = columnsOf(picture, '').find((column) => column.node?.ID === ID)?.tiles ?? []
   const changes = JSON.stringify([node, tiles.map(({ id }) => id), problems.map(({ Key }) => Key)])
   const usage = useJson<UsageJson>(apiPath`/swarmd/stats?by=node&node=${ID}`, USAGE_EVERY_MS, changes)
@@ -77,7 +76,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
           {paths.length > 0 ? (
             <ProblemList problems={paths} />
           ) : (
-            <p class="empty">No path between nodes is reported as broken.</p>
+            <p class="empty">No path of this node is reported as broken.</p>
           )}
         </Card>
       )}
