@@ -15,6 +15,9 @@ import { TestAuthority } from '../support/credentials.ts'
 import { DAMAGES, damageFile, filesBelow } from '../support/file-damage.ts'
 
 const ADDRESSES = { listen: '0.0.0.0:2377', advertise: '10.0.0.1:2377', dataPath: '' }
+
+t.setTimeout(0) // each case syncs a real disk, and a busy machine is no failure
+
 const authority = new TestAuthority()
 const random = new SystemRandom()
 

@@ -29,6 +29,11 @@ export function withCopy(path: string): readonly [string, string] {
 
 export async function writeMirrored(path: string, text: string, clock: Clock): Promise<void> {
   const last = Math.max(...(await versionsOf(path)).map(({ serial = 0 }) => serial))
+  await writeAfter(last, path, text, clock)
+}
+
+/** @param last the highest serial number so far; 0: none */
+async function writeAfter(last: number, path: string, text: string, clock: Clock): Promise<void> {
   // A new file must win over one of an earlier membership.
   const stored = withChecksum(text, last > 0 ? last + 1 : Math.floor(clock.wallMs()))
   for (const each of withCopy(path)) await writeFileDurably(each, stored, 0o600)
@@ -52,7 +57,7 @@ export async function mendMirrored(file: MirroredFile, clock: Clock, log: Log): 
     if (isForeign) {
       // An old file that somebody has put back looks the same as one that an older version has just written.
       if (copy.serial !== undefined) await setAside([copy.path], clock.wallMs())
-      await writeMirrored(file.path, text, clock)
+      await writeAfter(copy.serial ?? 0, file.path, text, clock)
     } else if (newer.text !== undefined && newer.text !== other.text) {
       // Only the copy of an interrupted write is not kept: with autolock, it may show a key that this write has encrypted.
       const isInterrupted = other === copy && copy.serial !== undefined && own.serial === copy.serial + 1
