@@ -13,7 +13,7 @@ import {
 } from '../api/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, halvesOf } from '../api/node-ranges.ts'
 import { realClock } from '../lib/awake-clock.ts'
-import { type Clock, sleep, type Timer } from '../lib/clock.ts'
+import { type Clock, sleep, type Timer, untilMultipleMs } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -493,7 +493,8 @@ export class NodeDataPlane {
   }
 
   #auditSoon(): void {
-    this.#auditTimer = realClock(this.#options.clock).setTimer(AUDIT_EVERY_MS, () => void this.#audit())
+    const clock = realClock(this.#options.clock)
+    this.#auditTimer = clock.setTimer(untilMultipleMs(clock.nowMs(), AUDIT_EVERY_MS), () => void this.#audit())
   }
 
   async #audit(): Promise<void> {

@@ -2,7 +2,7 @@
 // sockets and keeps them open while the server restarts.
 
 import type { Socket as UdpSocket } from 'node:dgram'
-import { stat } from 'node:fs/promises'
+import { statSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
 import { CodedError } from '../../lib/errors.ts'
 import type { HolderLink } from '../process/holder-link.ts'
@@ -24,8 +24,9 @@ const PORT = 53
  * get the same name.
  * @throws system errors
  */
-export async function namespaceId(path: string): Promise<string> {
-  return String((await stat(path)).ino)
+export function namespaceId(path: string): string {
+  // Audits ask often. The file is in memory, so the thread pool would cost more than the call.
+  return String(statSync(path).ino)
 }
 
 /**
@@ -34,7 +35,7 @@ export async function namespaceId(path: string): Promise<string> {
  * @throws {CodedError} SOCKET_FAILED
  */
 export async function openDnsSockets(holder: HolderLink, namespace: string, address: string): Promise<DnsSockets> {
-  const id = await namespaceId(namespace)
+  const id = namespaceId(namespace)
   const own = `${DNS_UDP_SOCKET}-own@${id}`
   const any = `${DNS_UDP_SOCKET}-any@${id}`
   const stream = `${DNS_TCP_SOCKET}@${id}`

@@ -80,12 +80,12 @@ export class NameService {
       log,
     })
     await serve()
-    this.#namespace = await namespaceId(namespace)
+    this.#namespace = namespaceId(namespace)
   }
 
   /** Restarts the name server if the data plane's namespace was replaced. */
   async audit(config: DataPlaneConfig): Promise<void> {
-    if (this.#server && this.#namespace === (await namespaceId(namespacePath(config)))) return
+    if (this.#server && this.#namespace === namespaceId(namespacePath(config))) return
     this.close()
     await this.open(config)
   }

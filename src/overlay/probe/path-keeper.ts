@@ -122,7 +122,7 @@ export class PathKeeper {
   async #reopen(): Promise<void> {
     const { holder, log } = this.#options
     const namespace = this.#config && namespacePath(this.#config)
-    const name = namespace && `${SOCKET}${await namespaceId(namespace)}`
+    const name = namespace && `${SOCKET}${namespaceId(namespace)}`
     if (this.#socket && name === this.#socket.name) return
     this.#socket?.udp.close()
     this.#socket = undefined
