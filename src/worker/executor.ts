@@ -98,6 +98,8 @@ export interface Executor {
    * not run or cannot be seen. Never throws.
    */
   listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined>
+  /** How many TCP sockets the container's network has, listeners included. Far cheaper than `listeningPorts`, and never throws either. */
+  socketCount(container: ObservedContainer): number | undefined
   /**
    * Runs the task's hooks of this phase in order, each within its time limit. The first failure is TASK_FAILED, with the hook's last output.
    * An abort ends only the wait: the next call, also that of another process, continues where this one was, and repeats no hook that has

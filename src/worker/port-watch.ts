@@ -1,11 +1,11 @@
 // Follows the TCP ports on which one running container listens. No event tells of a new listener, so it looks: often while the task waits
-// for its ports, and otherwise less often the longer the task runs.
+// for its ports, and otherwise less often the longer the task runs. A look is costly, so one that can show nothing new is left out.
 
 import { LIMITS } from '../api/limits.ts'
 import { mayBeRandom } from '../api/listening.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
-import type { ObservedContainer } from './executor.ts'
+import type { Executor, ObservedContainer } from './executor.ts'
 import { listenWait } from './listen-wait.ts'
 
 export interface PortWatchOptions {
@@ -13,8 +13,7 @@ export interface PortWatchOptions {
   readonly container: ObservedContainer
   /** the last reported status, which may be from before a restart of the worker */
   readonly status: TaskStatus
-  /** see `Executor.listeningPorts` */
-  readonly look: () => Promise<readonly number[] | undefined>
+  readonly executor: Pick<Executor, 'listeningPorts' | 'socketCount'>
   readonly onChange: () => void
   readonly clock: Clock
 }
@@ -24,6 +23,8 @@ const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
   running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
+/** While a program sets itself up, it may replace one listener by another, which the count of its sockets does not show. */
+const SETUP_MS = 60_000
 
 export class PortWatch {
   readonly #options: PortWatchOptions
@@ -32,6 +33,7 @@ export class PortWatch {
   #ports: readonly number[] | undefined
   #missed: readonly number[]
   #isWaiting: boolean
+  #lastLook: { readonly atMs: number; readonly sockets: number | undefined } | undefined
   #timer: Timer | undefined
   #isClosed = false
 
@@ -74,8 +76,34 @@ export class PortWatch {
     this.#timer?.cancel()
     this.#timer = this.#options.clock.setTimer(delayMs, () => {
       this.#timer = undefined
-      void this.#options.look().then((ports) => this.#isClosed || this.#saw(ports?.slice(0, LIMITS.listeningPorts)))
+      this.#look()
     })
+  }
+
+  #look(): void {
+    const { container, executor, clock } = this.#options
+    const nowMs = clock.nowMs()
+    const sockets = executor.socketCount(container)
+    if (this.#isUnchanged(sockets, nowMs)) {
+      this.#lookLater()
+      return
+    }
+    this.#lastLook = { atMs: nowMs, sockets }
+    void executor
+      .listeningPorts(container)
+      .then((ports) => this.#isClosed || this.#saw(ports?.slice(0, LIMITS.listeningPorts)))
+  }
+
+  #isUnchanged(sockets: number | undefined, nowMs: number): boolean {
+    const last = this.#lastLook
+    if (this.#isWaiting || this.#missed.length > 0 || sockets === undefined || sockets !== last?.sockets) return false
+    return last.atMs - this.#sinceMs >= SETUP_MS && nowMs - last.atMs < PACE.running.mostMs
+  }
+
+  #lookLater(): void {
+    const { share, leastMs, mostMs } = this.#isWaiting ? PACE.waiting : PACE.running
+    const ageMs = this.#options.clock.nowMs() - this.#sinceMs
+    this.#lookIn(Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share))))
   }
 
   #saw(ports: readonly number[] | undefined): void {
@@ -96,8 +124,7 @@ export class PortWatch {
       this.#isWaiting = wait.kind === 'waits'
       if (wait.kind === 'over') this.#missed = wait.missed
     }
-    const { share, leastMs, mostMs } = this.#isWaiting ? PACE.waiting : PACE.running
-    this.#lookIn(Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share))))
+    this.#lookLater()
     if (hasChanged || wasWaiting !== this.#isWaiting) onChange()
   }
 }

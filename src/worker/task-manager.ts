@@ -442,8 +442,7 @@ export class TaskManager implements ContainerWatcher {
     // A worker that has lost its statuses first catches up with its container.
     if (compareTaskStates(status.state, 'starting') < 0) return
     const { executor, clock } = this.#options
-    const look = () => executor.listeningPorts(container)
-    entry.ports ??= new PortWatch({ task, container, status, clock, look, onChange: () => this.#poke(entry) })
+    entry.ports ??= new PortWatch({ task, container, status, clock, executor, onChange: () => this.#poke(entry) })
   }
 
   #abortNeedlessHooks(entry: Entry): void {

@@ -111,6 +111,10 @@ export class SimulatedExecutor implements Executor {
     return this.#engine.listeningPorts(containerId)
   }
 
+  socketCount({ containerId }: ObservedContainer): number | undefined {
+    return this.#engine.listeningPorts(containerId)?.length
+  }
+
   async runHooks({ taskId }: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
     this.#check()
     await this.#engine.runHooks(taskId, phase, signal)

@@ -106,6 +106,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     const container = await started('listens')
     while ((await executor.listeningPorts(container))?.length === 0) await bench.elapse(50)
     t.same(await executor.listeningPorts(container), [8080])
+    t.ok(executor.socketCount(container), 'the listener is counted')
     await bench.wait(executor.remove(container, never), 'remove')
     t.equal(await executor.listeningPorts(container), undefined)
   })

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import t from 'tap'
-import { listeningPorts } from '../../src/worker/docker/listening-ports.ts'
+import { listeningPorts, socketCount } from '../../src/worker/docker/listening-ports.ts'
 
 const SERVER = `
   const open = (host) => new Promise((resolve) => {
@@ -25,4 +25,22 @@ t.test('only the listeners of a container’s own processes count, and none on l
   shell.stdin.end()
   await once(shell, 'exit')
   t.equal(await listeningPorts(container), undefined)
+})
+
+t.test('a table is not read while the kernel counts no socket in it', async (t) => {
+  const table = (port: string): string => `sl\n0: 00000000:${port} 00000000:0000 0A 0 0 0 0 0 1\n`
+  const task = (inUse: number, inUse6: number | undefined) => ({
+    cgroup: '',
+    ns: { net: t.fixture('symlink', 'task') },
+    net: {
+      ...{ tcp: table('0050'), sockstat: `sockets: used 9\nTCP: inuse ${inUse} orphan 0\nUDP: inuse 0 mem 0\n` },
+      ...(inUse6 !== undefined && { tcp6: table('0051'), sockstat6: `TCP6: inuse ${inUse6}\nUDP6: inuse 0\n` }),
+    },
+  })
+  const self = { ns: { net: t.fixture('symlink', 'host') } }
+  const proc = t.testdir({ self, 1: task(0, 0), 2: task(1, 0), 3: task(0, 10), 4: task(1, 1), 5: task(1, undefined) })
+  const found = await Promise.all([1, 2, 3, 4, 5].map((pid) => listeningPorts({ pid, containerId: '' }, proc)))
+  t.same(found, [[], [80], [81], [80, 81], [80]])
+  const counts = [1, 2, 3, 4, 5, 6].map((pid) => socketCount({ pid }, proc))
+  t.same(counts, [0, 1, 10, 2, 1, undefined])
 })

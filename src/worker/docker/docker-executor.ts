@@ -62,7 +62,7 @@ import { ImagePuller } from './image-puller.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
 import { Limiter } from './limiter.ts'
 import { lines } from './lines.ts'
-import { listeningPorts } from './listening-ports.ts'
+import { listeningPorts, socketCount } from './listening-ports.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
 import { NetworkFiles } from './network-files.ts'
@@ -435,6 +435,10 @@ export class DockerExecutor implements Executor {
 
   listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined> {
     return listeningPorts(container, this.#options.engineProc)
+  }
+
+  socketCount(container: ObservedContainer): number | undefined {
+    return socketCount(container, this.#options.engineProc)
   }
 
   runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {

@@ -1,7 +1,7 @@
 // Finds the TCP ports on which a container's program takes connections from outside. It reads the kernel's socket table, so the program
 // sees nothing of it.
 
-import { createReadStream } from 'node:fs'
+import { createReadStream, existsSync, readFileSync } from 'node:fs'
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import type { ObservedContainer } from '../executor.ts'
 import { lines } from './lines.ts'
@@ -11,6 +11,9 @@ interface Listener {
   readonly inode: string
 }
 
+type Table = (typeof TABLES)[number]
+
+const TABLES = ['tcp', 'tcp6'] as const
 const LISTEN = '0A'
 const PAGE_BYTES = 4096
 /** 127.0.0.0/8, also mapped into IPv6, and ::1. The table shows each 32 bits in the byte order of a little-endian machine. */
@@ -26,8 +29,8 @@ export async function listeningPorts(
 ): Promise<readonly number[] | undefined> {
   try {
     if (!(await readFile(`${proc}/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
-    // A kernel without IPv6 has no second table.
-    const all = [...(await listeners(proc, pid, 'tcp')), ...(await listeners(proc, pid, 'tcp6').catch(() => []))]
+    const all: Listener[] = []
+    for (const table of TABLES) if (socketsIn(proc, pid, table) !== 0) all.push(...(await listeners(proc, pid, table)))
     const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
     const ports = all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true).map(({ port }) => port)
     return [...new Set(ports)].sort((a, b) => a - b)
@@ -36,7 +39,27 @@ export async function listeningPorts(
   }
 }
 
-async function listeners(proc: string, pid: number, table: 'tcp' | 'tcp6'): Promise<readonly Listener[]> {
+/** See `Executor.socketCount`. */
+export function socketCount({ pid }: Pick<ObservedContainer, 'pid'>, proc = '/proc'): number | undefined {
+  try {
+    return socketsIn(proc, pid, 'tcp') + socketsIn(proc, pid, 'tcp6')
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * To print a table, even an empty one, the kernel searches the connections of the whole machine, which takes milliseconds. Its count
+ * costs less than a trip through the thread pool. NaN if the file has no count.
+ */
+function socketsIn(proc: string, pid: number, table: Table): number {
+  const counts = `${proc}/${pid}/net/${table === 'tcp' ? 'sockstat' : 'sockstat6'}`
+  // A kernel without IPv6 has no second table.
+  if (table === 'tcp6' && !existsSync(counts)) return 0
+  return Number(/^TCP6?: inuse (\d+)/m.exec(readFileSync(counts, 'utf8'))?.[1])
+}
+
+async function listeners(proc: string, pid: number, table: Table): Promise<readonly Listener[]> {
   const found: Listener[] = []
   const file = createReadStream(`${proc}/${pid}/net/${table}`, { highWaterMark: PAGE_BYTES })
   for await (const line of lines(file)) {

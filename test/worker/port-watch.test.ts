@@ -1,0 +1,54 @@
+// What the watch of a task's ports costs at rest, and what it still notices.
+
+import t from 'tap'
+import type { TaskStatus } from '../../src/api/objects.ts'
+import type { ObservedContainer } from '../../src/worker/executor.ts'
+import { PortWatch } from '../../src/worker/port-watch.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
+import { makeTask } from './task-factory.ts'
+
+const MINUTE_MS = 60_000
+
+function watched() {
+  const clock = new VirtualClock()
+  const program = { ports: [80], looks: 0 }
+  const executor = {
+    socketCount: () => program.ports.length,
+    listeningPorts: async () => {
+      program.looks++
+      return program.ports
+    },
+  }
+  const [container, status] = [{} as ObservedContainer, { state: 'running' } as TaskStatus]
+  const watch = new PortWatch({ task: makeTask({ id: 'a' }), container, status, executor, clock, onChange: () => {} })
+  return { clock, program, ports: () => watch.facts.listeningPorts }
+}
+
+t.test('after its start, a task at rest gets one look in five minutes at most', async (t) => {
+  const { clock, program } = watched()
+  await clock.advance(1.5 * MINUTE_MS)
+  program.looks = 0
+  await clock.advance(4.5 * MINUTE_MS)
+  t.equal(program.looks, 0)
+  await clock.advance(60 * MINUTE_MS)
+  t.ok(program.looks <= 13, `${program.looks} looks`)
+})
+
+t.test('a new listener is not seen later for that', async (t) => {
+  const { clock, program, ports } = watched()
+  await clock.advance(2 * MINUTE_MS)
+  program.ports = [80, 443]
+  await clock.advance(MINUTE_MS)
+  t.same(ports(), [80, 443])
+})
+
+t.test('a listener that replaces another one is seen soon in the first minute, and in the end later', async (t) => {
+  const { clock, program, ports } = watched()
+  await clock.advance(MINUTE_MS - 1)
+  program.ports = [81]
+  await clock.advance(MINUTE_MS / 2)
+  t.same(ports(), [81])
+  program.ports = [82]
+  await clock.advance(10 * MINUTE_MS)
+  t.same(ports(), [82])
+})
