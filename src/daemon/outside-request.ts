@@ -8,6 +8,7 @@ import { unescape as decodePercent } from 'node:querystring'
 import { connect } from 'node:tls'
 import { containsAddress, parseAddress, parseCidr } from '../lib/cidr.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
+import { responseTo } from '../lib/http-exchange.ts'
 
 export interface OutsideRequest {
   readonly url: string
@@ -41,15 +42,9 @@ export async function outsideRequest(
   const way = socket
     ? { defaultPort: 443, createConnection: () => connect({ socket, host, ca, servername: isIP(host) ? '' : host }) }
     : { ...CONNECTION, ca }
-  return new Promise((resolve, reject) => {
-    requester(url)(url, { method, headers, signal, ...way }, resolve)
-      .on('error', reject)
-      .on('close', () => {
-        socket?.destroy()
-        reject(new Error('closed without an answer'))
-      })
-      .end(body)
-  })
+  const outgoing = requester(url)(url, { method, headers, signal, ...way })
+  outgoing.on('close', () => socket?.destroy())
+  return responseTo(outgoing, body)
 }
 
 /** @throws {CodedError} PROXY_FAILED */

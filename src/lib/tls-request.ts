@@ -13,6 +13,7 @@ import {
 import { type Duplex, pipeline, type Readable } from 'node:stream'
 import type { Clock } from './clock.ts'
 import { CodedError, errorCode, errorMessage } from './errors.ts'
+import { bodyWithin } from './http-exchange.ts'
 import { aborted, connectTls, type TlsCredentials, type Trust, timedOut } from './tls.ts'
 
 export interface PeerRequest {
@@ -188,17 +189,9 @@ function exchange(
  * @throws {CodedError} BODY_TOO_LARGE, CONNECTION_LOST
  */
 export async function readBody(message: IncomingMessage, maxBytes: number): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let sizeBytes = 0
-  try {
-    for await (const chunk of message) {
-      sizeBytes += (chunk as Buffer).length
-      if (sizeBytes > maxBytes) break
-      chunks.push(chunk as Buffer)
-    }
-  } catch (error) {
+  const body = await bodyWithin(message, maxBytes).catch((error: unknown) => {
     throw new CodedError('CONNECTION_LOST', `the connection ended: ${errorMessage(error)}`, { cause: error })
-  }
-  if (sizeBytes > maxBytes) throw new CodedError('BODY_TOO_LARGE', `the body is larger than ${maxBytes} bytes`)
-  return Buffer.concat(chunks)
+  })
+  if (!body) throw new CodedError('BODY_TOO_LARGE', `the body is larger than ${maxBytes} bytes`)
+  return body
 }

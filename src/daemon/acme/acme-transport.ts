@@ -4,6 +4,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { type Clock, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { readAnswer } from '../../lib/http-exchange.ts'
 import { VERSION } from '../../lib/version.ts'
 import { outsideRequest } from '../outside-request.ts'
 
@@ -65,17 +66,9 @@ export class AcmeTransport {
     try {
       // The directory names the other addresses.
       if (new URL(url).protocol !== 'https:') throw new Error('ACME needs https')
-      const answer = await outsideRequest({ url, method, headers, body: JSON.stringify(body), ca, signal })
-      let text = ''
-      for await (const chunk of answer.setEncoding('utf8')) {
-        text += chunk as string
-        if (text.length > MAX_BYTES) throw new Error(`it has more than ${MAX_BYTES} bytes`)
-      }
-      return {
-        status: answer.statusCode ?? 0,
-        headers: answer.headers,
-        data: /^\s*\{/.test(text) ? JSON.parse(text) : text,
-      }
+      const response = await outsideRequest({ url, method, headers, body: JSON.stringify(body), ca, signal })
+      const { body: text, ...head } = await readAnswer(response, MAX_BYTES)
+      return { ...head, data: /^\s*\{/.test(text) ? JSON.parse(text) : text }
     } catch (cause) {
       const reason = late.signal.aborted
         ? `it took longer than ${TIMEOUT_MS / 1e3}s`

@@ -1,10 +1,11 @@
 // Sends one request to a Docker plugin, over its socket or address.
 
 import { readFile } from 'node:fs/promises'
-import { type IncomingMessage, type RequestOptions, request } from 'node:http'
+import { type RequestOptions, request } from 'node:http'
 import { request as requestTls } from 'node:https'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { readAnswer, responseTo } from '../../lib/http-exchange.ts'
 import { asObject, asText, parseJson } from '../engine/engine-json.ts'
 import type { PluginAddress } from './find-plugin.ts'
 
@@ -30,12 +31,15 @@ export async function callPlugin(
   const over = new AbortController()
   const timer = clock.setTimer(timeoutMs, () => over.abort(new Error(`no answer within ${timeoutMs / 1000} s`)))
   try {
-    const { status, text } = await exchange(
-      { method: 'POST', path, ...(await transportOf(plugin)) },
-      body === undefined ? '' : JSON.stringify(body),
-      plugin.url.startsWith('https:') ? requestTls : request,
-      AbortSignal.any([signal, over.signal]),
-    )
+    const outgoing = (plugin.url.startsWith('https:') ? requestTls : request)({
+      ...(await transportOf(plugin)),
+      method: 'POST',
+      path,
+      headers: { host: 'plugin', accept: MEDIA_TYPE, 'content-type': MEDIA_TYPE },
+      agent: false,
+      signal: AbortSignal.any([signal, over.signal]),
+    })
+    const { status, body: text } = await readAnswer(await responseTo(outgoing, JSON.stringify(body)), MAX_ANSWER_BYTES)
     const answer = parseJson(text)
     if (status !== 200) throw pluginError(asText(asObject(answer).Err) || `${path} answers ${status}: ${text.trim()}`)
     if (answer === undefined) throw pluginError(`${path} answered with invalid JSON`)
@@ -73,35 +77,4 @@ async function transportOf({ url, tls }: PluginAddress): Promise<RequestOptions>
     ...(key && { key }),
     rejectUnauthorized: tls?.insecure !== true,
   } as RequestOptions
-}
-
-function exchange(
-  options: RequestOptions,
-  body: string,
-  start: typeof request,
-  signal: AbortSignal,
-): Promise<{ readonly status: number; readonly text: string }> {
-  return new Promise((resolve, reject) => {
-    const headers = {
-      host: 'plugin',
-      accept: MEDIA_TYPE,
-      'content-type': MEDIA_TYPE,
-      'content-length': Buffer.byteLength(body),
-    }
-    const outgoing = start({ ...options, headers, agent: false, signal }, (incoming: IncomingMessage) => {
-      const chunks: Buffer[] = []
-      let size = 0
-      incoming.on('data', (chunk: Buffer) => {
-        size += chunk.length
-        if (size > MAX_ANSWER_BYTES) incoming.destroy(new Error("the plugin's answer is too large"))
-        else chunks.push(chunk)
-      })
-      incoming.on('error', reject)
-      incoming.on('end', () =>
-        resolve({ status: incoming.statusCode ?? 0, text: Buffer.concat(chunks).toString('utf8') }),
-      )
-    })
-    outgoing.on('error', reject)
-    outgoing.end(body)
-  })
 }

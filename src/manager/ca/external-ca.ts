@@ -7,8 +7,8 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { PeerIdentity } from '../../lib/connection.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { readAnswer, responseTo } from '../../lib/http-exchange.ts'
 import type { TlsCredentials } from '../../lib/tls.ts'
-import { readBody } from '../../lib/tls-request.ts'
 import { createRootRequest } from '../../lib/x509.ts'
 import { OU_OF_ROLE } from '../../lib/x509-node.ts'
 import { normalizedPem } from './given-root.ts'
@@ -130,19 +130,13 @@ export class CfsslSigner implements ExternalSigner {
     const limit = new AbortController()
     const timer = this.#clock.setTimer(TIMEOUT_MS, () => limit.abort())
     try {
-      return await new Promise<string>((resolve, reject) => {
-        const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }
-        const options = { method: 'POST', headers, agent: false, signal: limit.signal, ...this.#tls(rootsPem) }
-        const sent = request(parseUrl(url), options, (response) => {
-          readBody(response, MAX_ANSWER_BYTES).then((bytes) => {
-            const text = bytes.toString('utf8')
-            if (response.statusCode === 200) resolve(text)
-            else reject(failed(url, `unexpected status code ${response.statusCode}: ${text.slice(0, 200)}`))
-          }, reject)
-        })
-        sent.on('error', (error) => reject(limit.signal.aborted ? failed(url, 'it does not answer') : error))
-        sent.end(body)
-      })
+      const headers = { 'content-type': 'application/json' }
+      const options = { method: 'POST', headers, agent: false, signal: limit.signal, ...this.#tls(rootsPem) }
+      const answer = await readAnswer(await responseTo(request(parseUrl(url), options), body), MAX_ANSWER_BYTES)
+      if (answer.status === 200) return answer.body
+      throw failed(url, `unexpected status code ${answer.status}: ${answer.body.slice(0, 200)}`)
+    } catch (error) {
+      throw limit.signal.aborted ? failed(url, 'it does not answer') : error
     } finally {
       timer.cancel()
     }

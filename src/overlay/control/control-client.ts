@@ -2,7 +2,8 @@
 
 import { request } from 'node:http'
 import type { Clock } from '../../lib/clock.ts'
-import { CodedError } from '../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { type HttpAnswer, readAnswer, responseTo } from '../../lib/http-exchange.ts'
 import type { ControlCalls, VersionAnswer } from './control-protocol.ts'
 
 /** Longest wait for swarmd-net's version. Without this limit, `swarm leave` would wait forever if swarmd-net hangs. */
@@ -21,7 +22,7 @@ export async function callControl<Name extends keyof ControlCalls>(
   body: ControlCalls[Name]['request'],
   signal?: AbortSignal,
 ): Promise<ControlCalls[Name]['answer']> {
-  const { status, text } = await post(socketPath, `/Swarmctl.${name}`, JSON.stringify(body), signal)
+  const { status, body: text } = await post(socketPath, `/Swarmctl.${name}`, JSON.stringify(body), signal)
   const answer = JSON.parse(text) as ControlCalls[Name]['answer'] & Refusal
   if (status !== 200) {
     throw new CodedError(answer.Code || 'DATA_PLANE_FAILED', answer.Err ?? `status ${status}`, {
@@ -47,34 +48,20 @@ export async function askVersion(socketPath: string, clock: Clock, signal?: Abor
   }
 }
 
-function post(
+async function post(
   socketPath: string,
   path: string,
   body: string,
   signal: AbortSignal | undefined,
-): Promise<{ readonly status: number; readonly text: string }> {
-  return new Promise((resolve, reject) => {
-    const fail = (cause: Error): void =>
-      reject(
-        new CodedError('DATA_PLANE_DOWN', `swarmd-net does not answer: ${cause.message}`, { retryable: true, cause }),
-      )
-    const outgoing = request(
-      {
-        socketPath,
-        path,
-        method: 'POST',
-        agent: false,
-        headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) },
-        ...(signal && { signal }),
-      },
-      (incoming) => {
-        const chunks: Buffer[] = []
-        incoming.on('data', (chunk: Buffer) => chunks.push(chunk))
-        incoming.on('error', fail)
-        incoming.on('end', () => resolve({ status: incoming.statusCode ?? 0, text: Buffer.concat(chunks).toString() }))
-      },
-    )
-    outgoing.on('error', fail)
-    outgoing.end(body)
-  })
+): Promise<HttpAnswer> {
+  const headers = { 'content-type': 'application/json' }
+  try {
+    const outgoing = request({ socketPath, path, method: 'POST', agent: false, headers, signal })
+    return await readAnswer(await responseTo(outgoing, body), Number.POSITIVE_INFINITY)
+  } catch (cause) {
+    throw new CodedError('DATA_PLANE_DOWN', `swarmd-net does not answer: ${errorMessage(cause)}`, {
+      retryable: true,
+      cause,
+    })
+  }
 }

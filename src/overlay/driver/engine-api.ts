@@ -1,9 +1,11 @@
 // The few requests that swarmd-net sends to the Docker Engine. They name no API version, so that every engine answers in its own.
+// They do without dockerode, which would add 3 MiB to a process that every node runs.
 
-import { get, type IncomingMessage } from 'node:http'
+import { type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { CodedError } from '../../lib/errors.ts'
+import { responseTo } from '../../lib/http-exchange.ts'
 
 export type EngineLocation = { readonly socketPath: string } | { readonly host: string; readonly port: number }
 
@@ -41,9 +43,7 @@ export async function engineEvents(
 }
 
 async function open(engine: EngineLocation, path: string, signal: AbortSignal): Promise<IncomingMessage | undefined> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    get({ ...engine, path, signal, agent: false }, resolve).on('error', reject)
-  })
+  const response = await responseTo(request({ ...engine, path, signal, agent: false }))
   if (response.statusCode === 200) return response
   response.destroy()
   if (response.statusCode === 404) return undefined

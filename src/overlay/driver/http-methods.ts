@@ -3,6 +3,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { bodyWithin } from '../../lib/http-exchange.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Answer, Method } from './network-driver.ts'
 
@@ -64,12 +65,7 @@ function send(response: ServerResponse, status: number, answer: Answer): void {
 }
 
 async function readBody(request: IncomingMessage, bytesMax: number): Promise<string> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length
-    if (size > bytesMax) throw new CodedError('TOO_LARGE', `the request is larger than ${bytesMax} bytes`)
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks).toString()
+  const body = await bodyWithin(request, bytesMax)
+  if (!body) throw new CodedError('TOO_LARGE', `the request is larger than ${bytesMax} bytes`)
+  return body.toString()
 }

@@ -2,16 +2,17 @@
 
 import { constants } from 'node:fs'
 import { chown, mkdir, open, rename } from 'node:fs/promises'
-import { type IncomingMessage, request } from 'node:http'
+import { request } from 'node:http'
 import { join } from 'node:path'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { responseTo } from '../../lib/http-exchange.ts'
+import type { FileMount } from '../docker/container-body.ts'
+import type { EngineSecurity } from '../docker/engine-security.ts'
+import type { TaskFiles } from '../docker/task-files.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
 import { ADMIN_SOCKET, START_CONFIG } from '../proxy/caddy-config.ts'
-import type { FileMount } from './container-body.ts'
-import type { EngineSecurity } from './engine-security.ts'
-import type { TaskFiles } from './task-files.ts'
 
 const FOLDER = 'proxy'
 const O_PATH = 0o10000000
@@ -73,13 +74,9 @@ async function ask(
     if (!(await file.stat()).isSocket()) throw new CodedError('PROXY_REFUSED', `${ADMIN_SOCKET} is not a socket`)
     const headers = { host: '127.0.0.1', 'content-type': 'application/json' }
     const options = { socketPath: `/proc/self/fd/${file.fd}`, method, path, headers }
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      const sent = request({ ...options, signal, agent: false, timeout: TIMEOUT_MS }, resolve)
-      sent
-        .on('timeout', () => sent.destroy(new Error('Caddy does not answer')))
-        .on('error', reject)
-        .end(body)
-    })
+    const sent = request({ ...options, signal, agent: false, timeout: TIMEOUT_MS })
+    sent.on('timeout', () => sent.destroy(new Error('Caddy does not answer')))
+    const answer = await responseTo(sent, body)
     let text = ''
     for await (const chunk of answer.setEncoding('utf8')) text = `${text}${chunk as string}`.slice(-MAX_ERROR)
     if (answer.statusCode !== 200) throw new CodedError('PROXY_REFUSED', text.trim())
