@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -15,7 +16,8 @@ import { errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
-import { EngineClient, type EngineRequest } from '../../src/worker/docker/engine-client.ts'
+import type { EngineRequest } from '../../src/worker/docker/docker-over.ts'
+import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
@@ -511,10 +513,10 @@ soakTest(
   'a task that ends just before its copy hook or its pause interrupts the copy, and does not fail it',
   async (t) => {
     class StoppingClient extends EngineClient {
-      override async json<T>(request: EngineRequest): Promise<T> {
-        const container = /^(.*)\/(?:exec|pause)$/.exec(request.path)?.[1]
-        if (container) await super.json({ method: 'POST', path: `${container}/stop`, query: { t: 0 } })
-        return super.json(request)
+      override async send(request: EngineRequest, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+        const id = /^\/containers\/(.*)\/(?:exec|pause)$/.exec(request.path)?.[1]
+        if (id) await this.docker().getContainer(id).stop({ t: 0 })
+        return super.send(request, signal)
       }
     }
     const client = new StoppingClient(engine.socket)
@@ -535,8 +537,8 @@ soakTest(
 soakTest('an aborted copy hook ends although the engine hangs', async (t) => {
   const abort = new AbortController()
   class HangingClient extends EngineClient {
-    override async json<T>(request: EngineRequest): Promise<T> {
-      const answer = await super.json<T>(request)
+    override async send(request: EngineRequest, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+      const answer = await super.send(request, signal)
       if (request.path.endsWith('/exec')) {
         await engine.signal('SIGSTOP')
         abort.abort()

@@ -1,10 +1,12 @@
 // Which built images a node removes, and when.
 
+import type { IncomingMessage } from 'node:http'
+import { Readable } from 'node:stream'
 import t from 'tap'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { BuiltImageSweep, SPARED_MS } from '../../src/worker/docker/built-image-sweep.ts'
-import type { EngineRequest } from '../../src/worker/docker/engine-client.ts'
+import { dockerOver, type EngineRequest } from '../../src/worker/docker/docker-over.ts'
 import { Dispatched, node } from '../manager/support/dispatched.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 import { aService } from '../support/objects.ts'
@@ -16,14 +18,16 @@ t.test('a built image goes an hour after the last release that named it, and no 
   const clock = new VirtualClock()
   const stay = [built('a'), built('bc'), built('c'), built('u'), 'swarmctl.invalid/shop/web:last-linux-amd64', 'web:1']
   const names = new Set([...stay, built('x')])
-  const json = async <T>({ method, path }: EngineRequest): Promise<T> => {
+  const send = async ({ method, path }: EngineRequest): Promise<IncomingMessage> => {
     if (path.endsWith(built('u'))) throw new CodedError('ENGINE_ERROR', 'a container uses it')
     if (method === 'DELETE') names.delete(path.replace('/images/', ''))
-    return [{ RepoTags: [...names] }, { RepoTags: null }] as T
+    const body = Buffer.from(JSON.stringify([{ RepoTags: [...names] }, { RepoTags: null }]))
+    return Object.assign(Readable.from([body]), { statusCode: 200 }) as IncomingMessage
   }
+  const docker = () => dockerOver({ send, broken: () => new CodedError('UNKNOWN', 'broken'), maxBytes: 1e6 })
   let needed: readonly string[] | undefined
   const stop = new AbortController()
-  const running = new BuiltImageSweep({ engine: { json }, needed: () => needed, clock, log: silentLog }).run(
+  const running = new BuiltImageSweep({ engine: { docker }, needed: () => needed, clock, log: silentLog }).run(
     stop.signal,
   )
   await clock.advance(3 * SPARED_MS)

@@ -56,8 +56,9 @@ t.test('a log whose engine hangs ends with an error', async (t) => {
 
 t.test('the time limit covers the opening of a log, but not its reading', async (t) => {
   const clock = new VirtualClock()
-  const firstChunk = (stream: EngineClient['stream']) => {
-    const engine = Object.assign(new EngineClient('unused'), { json: async () => ({ Config: {} }), stream })
+  const firstChunk = (logs: EngineClient['logs']) => {
+    const docker = () => ({ getContainer: () => ({ inspect: async () => ({ Config: {} }) }) })
+    const engine = Object.assign(new EngineClient('unused'), { docker, logs })
     return containerLogs({ engine, clock }, 'c', options, signal)[Symbol.asyncIterator]().next()
   }
   const body = new PassThrough()

@@ -41,11 +41,7 @@ export async function attachmentsInUse(
   attachments: readonly Task[],
   wallMs: number,
 ): Promise<ReadonlyMap<string, AttachedContainer>> {
-  const containers = await engine.json<readonly ConnectedContainer[]>({
-    method: 'GET',
-    path: '/containers/json',
-    query: { all: true },
-  })
+  const containers: readonly ConnectedContainer[] = await engine.docker().listContainers({ all: true })
   const byKey = new Map<string, readonly AttachedContainer[]>()
   for (const { Id: id, Names, State, Created, NetworkSettings: settings } of containers) {
     const name = Names?.find((path) => path.lastIndexOf('/') === 0)?.slice(1) ?? ''
@@ -89,7 +85,11 @@ export async function concernsPlainContainer(engine: EngineClient, line: string)
   if (Action !== 'start' && Action !== 'die') return true
   if (TASK_ID_LABEL in (Actor.Attributes ?? {})) return false
   // The engine sends the event before it updates the list, but an inspection waits for that.
-  await engine.json({ method: 'GET', path: `/containers/${Actor.ID}/json` }).catch(() => {})
+  await engine
+    .docker()
+    .getContainer(Actor.ID)
+    .inspect()
+    .catch(() => {})
   return true
 }
 

@@ -8,7 +8,7 @@ import type { Log } from '../../lib/log.ts'
 import type { EngineClient } from './engine-client.ts'
 
 export interface BuiltImageSweepOptions {
-  readonly engine: Pick<EngineClient, 'json'>
+  readonly engine: Pick<EngineClient, 'docker'>
   /** undefined while no leader has said which images the cluster keeps */
   readonly needed: () => readonly string[] | undefined
   readonly clock: Clock
@@ -37,8 +37,7 @@ export class BuiltImageSweep {
 
   async pass(signal: AbortSignal): Promise<void> {
     const { engine, clock, log } = this.#options
-    const listing = { method: 'GET', path: '/images/json', signal } as const
-    const images = await engine.json<readonly { readonly RepoTags: readonly string[] | null }[]>(listing)
+    const images = await engine.docker(signal).listImages()
     const nowMs = clock.nowMs()
     const names = this.#unneeded(images.flatMap(({ RepoTags }) => RepoTags ?? []))
     this.#unneededSince = new Map(names.map((name) => [name, this.#unneededSince.get(name) ?? nowMs]))
@@ -46,7 +45,7 @@ export class BuiltImageSweep {
       // A new release may need the image by now.
       if (nowMs - sinceMs < SPARED_MS || this.#unneeded([name]).length === 0) continue
       await this.#tried(async () => {
-        await engine.json({ method: 'DELETE', path: `/images/${name}`, signal })
+        await engine.docker(signal).getImage(name).remove()
         log.info({ image: name }, 'removed a built image that no release names')
       })
     }

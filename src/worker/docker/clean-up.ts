@@ -8,7 +8,8 @@ import type { Log } from '../../lib/log.ts'
 import { SteadyTime } from '../../lib/steady-time.ts'
 import { type EngineContainer, type EngineImage, planCleanUp, type UnusedSince } from './clean-up-plan.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { isEngineError, unlessGone, unlessRefused } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 
 export interface CleanUpOptions {
   readonly engine: EngineClient
@@ -27,20 +28,6 @@ export interface CleanUpOptions {
 export interface CleanUpCounts {
   readonly containers: number
   readonly images: number
-}
-
-interface ListedImage {
-  readonly Id: string
-  readonly RepoTags: readonly string[] | null
-  readonly RepoDigests: readonly string[] | null
-}
-
-interface ListedContainer {
-  readonly Id: string
-  readonly ImageID: string
-  readonly State: string
-  readonly Created: number
-  readonly Labels: Readonly<Record<string, string>> | null
 }
 
 const OFF: CleanUpSettings = { afterMs: undefined, onPressure: false }
@@ -120,7 +107,7 @@ export class CleanUp {
     this.#unusedSince = plan.unusedSince
     const removed = { containers: 0, images: 0 }
     for (const id of plan.containers) {
-      if (await this.#remove(`/containers/${id}`, signal)) removed.containers++
+      if (await this.#remove('container', id, signal)) removed.containers++
     }
     for (const { id, references } of plan.images) {
       if (signal.aborted) break
@@ -130,7 +117,7 @@ export class CleanUp {
       let isGone = true
       // Remove each name by itself: without force, the engine does not remove an image with several names by its id.
       for (const name of references.length > 0 ? references : [id]) {
-        isGone = (await this.#remove(`/images/${name}`, signal)) && isGone
+        isGone = (await this.#remove('image', name, signal)) && isGone
       }
       if (isGone) removed.images++
     }
@@ -151,19 +138,16 @@ export class CleanUp {
   }
 
   async #listImages(signal: AbortSignal): Promise<readonly EngineImage[]> {
-    const { engine } = this.#options
-    const images = await engine.json<readonly ListedImage[]>({ method: 'GET', path: '/images/json', signal })
+    const images = await this.#options.engine.docker(signal).listImages()
     return images.map(({ Id, RepoTags, RepoDigests }) => {
-      const named = (list: readonly string[] | null) => (list ?? []).filter((name) => !name.includes('<none>'))
+      const named = (list: readonly string[] | undefined) => (list ?? []).filter((name) => !name.includes('<none>'))
       const tags = named(RepoTags)
       return { id: Id, references: tags.length > 0 ? tags : named(RepoDigests) }
     })
   }
 
   async #listContainers(signal: AbortSignal): Promise<readonly EngineContainer[]> {
-    const { engine } = this.#options
-    const request = { method: 'GET', path: '/containers/json', query: { all: true }, signal } as const
-    const containers = await engine.json<readonly ListedContainer[]>(request)
+    const containers = await this.#options.engine.docker(signal).listContainers({ all: true })
     const found: EngineContainer[] = []
     for (const { Id, ImageID, State, Created, Labels } of containers) {
       const isTask = Labels?.[TASK_ID_LABEL] !== undefined
@@ -176,41 +160,34 @@ export class CleanUp {
 
   /** The wall time at which a container stopped; undefined if the container was removed or runs again. */
   async #stoppedAt(id: string, createdMs: number, signal: AbortSignal): Promise<number | undefined> {
-    try {
-      const { State } = await this.#options.engine.json<{
-        readonly State: { readonly Status: string; readonly FinishedAt: string }
-      }>({ method: 'GET', path: `/containers/${id}/json`, signal })
-      if (!STOPPED.has(State.Status)) return undefined
-      const finishedMs = parseTime(State.FinishedAt) // the year 1 if the container has never run
-      return finishedMs > createdMs ? finishedMs : createdMs
-    } catch (error) {
-      if (isEngineError(error, 404)) return undefined
-      throw error
-    }
+    const found = await this.#options.engine.docker(signal).getContainer(id).inspect().catch(unlessGone)
+    if (!found || !STOPPED.has(found.State.Status)) return undefined
+    const finishedMs = parseTime(found.State.FinishedAt) // the year 1 if the container has never run
+    return finishedMs > createdMs ? finishedMs : createdMs
   }
 
   async #idsOf(images: readonly string[], signal: AbortSignal): Promise<ReadonlySet<string>> {
     const ids = new Set<string>()
     for (const image of new Set(images)) {
-      try {
-        const path = `/images/${image}/json`
-        ids.add((await this.#options.engine.json<{ readonly Id: string }>({ method: 'GET', path, signal })).Id)
-      } catch (error) {
-        if (!(error instanceof CodedError) || error.code !== 'ENGINE_ERROR') throw error // an ENGINE_ERROR means that the image was removed
-      }
+      const found = await this.#options.engine.docker(signal).getImage(image).inspect().catch(unlessRefused)
+      if (found) ids.add(found.Id)
     }
     return ids
   }
 
-  /** Removes an image or container. @returns false if the engine refuses, because the object is in use again */
-  async #remove(path: string, signal: AbortSignal): Promise<boolean> {
+  /** @returns false if the engine refuses, because the object is in use again */
+  async #remove(kind: 'image' | 'container', name: string, signal: AbortSignal): Promise<boolean> {
+    const docker = this.#options.engine.docker(signal)
     try {
-      await this.#options.engine.json({ method: 'DELETE', path, signal })
+      await (kind === 'image' ? docker.getImage(name) : docker.getContainer(name)).remove()
       return true
     } catch (error) {
       if (isEngineError(error, 404)) return true
-      if (!(error instanceof CodedError) || error.code !== 'ENGINE_ERROR') throw error
-      this.#options.log.debug({ path, reason: errorMessage(error) }, 'could not remove an unused image or container')
+      if (!isEngineError(error)) throw error
+      this.#options.log.debug(
+        { [kind]: name, reason: errorMessage(error) },
+        'could not remove an unused image or container',
+      )
       return false
     }
   }

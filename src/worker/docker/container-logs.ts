@@ -1,12 +1,11 @@
-// Reads the logs of a task's container as log frames (see multiplexed.ts): one message with its timestamp in each.
+// Reads the logs of a task's container as log frames (see log-frames.ts): one message with its timestamp in each.
 
 import { DETAILS_FRAME } from '../../api/dispatcher.ts'
+import { encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { engineAnswer } from '../engine-answer.ts'
 import type { EngineClient } from './engine-client.ts'
-import { asMultiplexed } from './multiplexed.ts'
-import type { InspectedContainer } from './observed.ts'
 import { ttyMessages } from './tty-messages.ts'
 import { withoutRepeats } from './without-repeats.ts'
 
@@ -17,21 +16,19 @@ export async function* containerLogs(
   { follow, stdout, stderr, tail, since, until, details = false }: LogOptions,
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
-  const path = `/containers/${containerId}`
   const query = {
     follow,
     stdout,
     stderr,
     timestamps: true,
     details,
-    tail: tail === undefined ? 'all' : String(tail),
+    ...(tail !== undefined && { tail }),
     ...(since !== '' && { since }),
     ...(until !== '' && { until }),
   }
   const open = async (limited: AbortSignal) => {
-    const request = { method: 'GET', signal: limited } as const
-    const { Config: config } = await engine.json<InspectedContainer>({ ...request, path: `${path}/json` })
-    return { config, body: await engine.stream({ ...request, path: `${path}/logs`, query }) }
+    const { Config: config } = await engine.docker(limited).getContainer(containerId).inspect()
+    return { config, body: await engine.logs(containerId, query, limited) }
   }
   // A follower waits for an engine that hangs.
   const { config, body } = await (follow ? open(signal) : engineAnswer(clock, signal, open))
@@ -50,5 +47,5 @@ export async function* containerLogs(
 }
 
 async function* framesOfTerminal(body: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-  for await (const message of ttyMessages(body)) yield asMultiplexed(message)
+  for await (const message of ttyMessages(body)) yield encodeFrame(STREAM.stdout, message)
 }

@@ -8,7 +8,8 @@ import { CodedError } from '../../lib/errors.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { isEngineError } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
 import { lines } from './lines.ts'
 import { type InspectedContainer, isIncomplete, observed } from './observed.ts'
@@ -155,18 +156,11 @@ export class ContainerTracker {
   async #look(containerId: string): Promise<ObservedContainer | undefined> {
     const seen = ++this.#count
     try {
-      const inspected = await this.#engine.json<InspectedContainer>({
-        method: 'GET',
-        path: `/containers/${containerId}/json`,
-      })
+      const inspected: InspectedContainer = await this.#engine.docker().getContainer(containerId).inspect()
       const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
       const container = await this.#withCause(observed({ ...inspected, State }, this.#memory), State.FinishedAt ?? '')
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
-        await this.#engine.json({
-          method: 'DELETE',
-          path: `/containers/${containerId}`,
-          query: { v: true, force: true },
-        })
+        await this.#engine.docker().getContainer(containerId).remove({ v: true, force: true })
         this.#known.delete(containerId)
         return undefined
       }
@@ -207,12 +201,7 @@ export class ContainerTracker {
 
   async #follow(watcher: ContainerWatcher, signal: AbortSignal, connected: () => void): Promise<void> {
     const label = [`${NODE_ID_LABEL}=${this.#nodeId}`]
-    const events = await this.#engine.stream({
-      method: 'GET',
-      path: '/events',
-      query: { filters: { type: ['container'], label, event: EVENTS } },
-      signal,
-    })
+    const events = await this.#engine.events({ type: ['container'], label, event: [...EVENTS] }, signal)
     const reading = this.#read(events, watcher)
     this.#tell = (containerId) => {
       this.inspect(containerId).then(
@@ -265,12 +254,7 @@ export class ContainerTracker {
     const done = await this.#exits.lists(this.#engine, signal)
     const steps = await listSteps(this.#engine, this.#nodeId, signal)
     const begun = ++this.#count
-    const listed = await this.#engine.json<readonly { readonly Id: string }[]>({
-      method: 'GET',
-      path: '/containers/json',
-      query: { all: true, filters: { label } },
-      signal,
-    })
+    const listed = await this.#engine.docker(signal).listContainers({ all: true, filters: { label: [...label] } })
     const ids = listed.map(({ Id }) => Id)
     const there = new Set(ids)
     // Keep containers that were created during the listing, because they may be missing from the list.

@@ -49,7 +49,8 @@ import { containerLogs } from './container-logs.ts'
 import { ContainerProcesses } from './container-processes.ts'
 import { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, type EnginePlugin, nodeDescription } from './describe-engine.ts'
-import { EngineClient, isEngineError } from './engine-client.ts'
+import { isEngineError, unlessGone } from './docker-over.ts'
+import { EngineClient, type EventFilters } from './engine-client.ts'
 import { EngineExits } from './engine-exits.ts'
 import { apiRank, checkFeatures } from './engine-features.ts'
 import { engineSecurity } from './engine-security.ts'
@@ -174,7 +175,7 @@ export class DockerExecutor implements Executor {
   }
 
   async describe(): Promise<NodeDescription> {
-    const info = this.#engine.json<EngineInfo>({ method: 'GET', path: '/info' })
+    const info: Promise<EngineInfo> = this.#engine.docker().info()
     const [told, more] = await Promise.all([info, this.#options.plugins?.()])
     this.#options.onInfo?.(told)
     return nodeDescription(told, more)
@@ -248,7 +249,7 @@ export class DockerExecutor implements Executor {
   }
 
   #infoNow(): Promise<EngineInfo> {
-    this.#info ??= this.#engine.json<EngineInfo>({ method: 'GET', path: '/info' })
+    this.#info ??= this.#engine.docker().info()
     this.#info.catch(() => {
       this.#info = undefined
     })
@@ -330,8 +331,8 @@ export class DockerExecutor implements Executor {
     const name = taskName(task)
     for (let retry = true; ; retry = false) {
       try {
-        const create = { method: 'POST', path: '/containers/create', query: { name }, body } as const
-        return (await this.#limiterOf(task.id).run('begin', () => this.#engine.json<{ Id: string }>(create))).Id
+        const create = () => this.#engine.docker().createContainer({ ...body, name })
+        return (await this.#limiterOf(task.id).run('begin', create)).id
       } catch (error) {
         const there = isEngineError(error, 409) ? await this.#find(name) : undefined
         if (there !== undefined && there.taskId === task.id) return there
@@ -345,7 +346,7 @@ export class DockerExecutor implements Executor {
     try {
       for (const [name, settings] of endpoints) {
         const body = { Container: containerId, EndpointConfig: settings }
-        await this.#engine.json({ method: 'POST', path: `/networks/${encodeURIComponent(name)}/connect`, body })
+        await this.#engine.docker().getNetwork(encodeURIComponent(name)).connect(body)
       }
     } catch (error) {
       await this.#delete(containerId)
@@ -393,9 +394,7 @@ export class DockerExecutor implements Executor {
     const { containerId, taskId } = container
     const started = this.#tracker.starting(containerId)
     try {
-      await this.#limiterOf(taskId).run('finish', () =>
-        this.#engine.json({ method: 'POST', path: `/containers/${containerId}/start` }),
-      )
+      await this.#limiterOf(taskId).run('finish', () => this.#engine.docker().getContainer(containerId).start())
       const [now] = await Promise.all([
         this.#tracker.inspect(containerId),
         this.#networkFiles
@@ -454,7 +453,7 @@ export class DockerExecutor implements Executor {
     const stopped = this.#tracker.stopping(containerId)
     try {
       // The request needs no grace period, because the container got it when it was created.
-      await this.#engine.json({ method: 'POST', path: `/containers/${containerId}/stop`, signal })
+      await this.#engine.docker(signal).getContainer(containerId).stop()
       return await this.#tracker.inspect(containerId)
     } catch (error) {
       if (!isEngineError(error, 404)) throw error
@@ -509,10 +508,13 @@ export class DockerExecutor implements Executor {
    * aborts.
    */
   async watchDepartures(listener: () => void, signal: AbortSignal): Promise<void> {
-    const filters = { type: ['container', 'network'], event: ['destroy', 'disconnect', 'rename', 'start', 'die'] }
+    const filters: EventFilters = {
+      type: ['container', 'network'],
+      event: ['destroy', 'disconnect', 'rename', 'start', 'die'],
+    }
     while (!signal.aborted) {
       try {
-        const events = await this.#engine.stream({ method: 'GET', path: '/events', query: { filters }, signal })
+        const events = await this.#engine.events(filters, signal)
         this.#departed(listener)
         for await (const line of lines(events)) {
           // One container that hangs must not hold up the events of others.
@@ -567,7 +569,7 @@ export class DockerExecutor implements Executor {
 
   async #reloadProxy(taskId: string, config: string, signal: AbortSignal): Promise<void> {
     const query = { filters: { label: [`${TASK_ID_LABEL}=${taskId}`] } }
-    const [container] = await this.#engine.json<{ Id: string }[]>({ method: 'GET', path: '/containers/json', query })
+    const [container] = await this.#engine.docker().listContainers(query)
     if (!container) throw taskFailed('the container has ended')
     const { SandboxKey: sandbox = '' } = (await this.#inspect(container.Id)).NetworkSettings
     return holdConnections({ ...this.#options, sandbox, signal }, () => loadConfig(this.#files, taskId, config, signal))
@@ -614,20 +616,11 @@ export class DockerExecutor implements Executor {
   }
 
   #inspect(containerId: string): Promise<InspectedContainer> {
-    return this.#engine.json({ method: 'GET', path: `/containers/${containerId}/json` })
+    return this.#engine.docker().getContainer(containerId).inspect()
   }
 
   async #delete(containerId: string, signal?: AbortSignal): Promise<void> {
-    try {
-      await this.#engine.json({
-        method: 'DELETE',
-        path: `/containers/${containerId}`,
-        query: { v: true, force: true },
-        ...(signal && { signal }),
-      })
-    } catch (error) {
-      if (!isEngineError(error, 404)) throw error
-    }
+    await this.#engine.docker(signal).getContainer(containerId).remove({ v: true, force: true }).catch(unlessGone)
   }
 
   /** Finds a task's container by its name; undefined if there is none. An incomplete container is removed and counts as missing. */

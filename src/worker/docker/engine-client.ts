@@ -1,52 +1,27 @@
-// A client for one Docker Engine, based on dockerode: negotiates the API version and turns errors into codes. dockerode is imported with
-// the first request, because loading it takes 0.2 s.
+// The worker's connection to its Docker Engine: negotiates the API version, reuses sockets, and hands out dockerode.
 
 import { once } from 'node:events'
-import { Agent } from 'node:http'
+import { Agent, type IncomingMessage, request } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import type { Readable } from 'node:stream'
-import { inspect } from 'node:util'
 import type Docker from 'dockerode'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { responseTo } from '../../lib/http-exchange.ts'
 import { unlessAborted } from '../../lib/scope.ts'
 import { stepAborted } from '../executor.ts'
+import { dockerOver, type EngineRequest } from './docker-over.ts'
 import { apiRank } from './engine-features.ts'
 
 /** The newest API version that this client uses, and the oldest one that it supports. */
 const API_VERSION_MAX = '1.51'
 const API_VERSION_MIN = '1.41'
 
-export interface EngineRequest {
-  readonly method: 'GET' | 'POST' | 'DELETE'
-  readonly path: string
-  readonly query?: Readonly<Record<string, string | number | boolean | Readonly<Record<string, readonly string[]>>>>
-  readonly body?: Readonly<Record<string, unknown>>
-  /** the value of X-Registry-Auth */
-  readonly registryAuth?: string
-  readonly signal?: AbortSignal
-}
-
-/** Whether the engine has answered with this HTTP status. The error's message is then the engine's own text. */
-export function isEngineError(error: unknown, status: number): boolean {
-  return error instanceof CodedError && error.code === 'ENGINE_ERROR' && error.details.status === status
-}
-
-const OK_STATUS = { 200: true, 201: true, 204: true, 304: true }
-
-/**
- * An agent whose debug text is short. dockerode formats each request for its debug log, even if that log is off, including the agent with
- * all its sockets. That took 70 % of a worker's processor time while it started containers.
- */
-class BriefAgent extends Agent {
-  [inspect.custom](): string {
-    return 'Agent'
-  }
-}
+export type EventFilters = NonNullable<Docker.GetEventsOptions['filters']>
 
 export class EngineClient {
   readonly #address: string
-  readonly #agent = new BriefAgent({ keepAlive: true, maxFreeSockets: 32 })
-  #connecting: Promise<{ readonly docker: Docker; readonly apiVersion: string }> | undefined
+  readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: 32 })
+  #apiVersion: Promise<string> | undefined
 
   /** @param address `unix:///path`, a path, or `tcp://host:port` */
   constructor(address: string) {
@@ -54,123 +29,96 @@ export class EngineClient {
   }
 
   /** The engine's own API version. Requests use this version or API_VERSION_MAX, whichever is lower. */
-  async apiVersion(): Promise<string> {
-    return (await this.#connect()).apiVersion
+  apiVersion(): Promise<string> {
+    this.#apiVersion ??= this.#negotiate().catch((error: unknown) => {
+      this.#apiVersion = undefined
+      throw error
+    })
+    return this.#apiVersion
   }
 
   /** Call this when the engine may have been replaced: the next request asks for its version again. */
   forget(): void {
-    this.#connecting = undefined
+    this.#apiVersion = undefined
   }
 
   close(): void {
     this.#agent.destroy()
   }
 
-  /** @throws {CodedError} ENGINE_ERROR, ENGINE_UNAVAILABLE (retryable), ENGINE_TOO_OLD, STEP_ABORTED */
-  async json<T>(request: EngineRequest): Promise<T> {
-    return (await this.#send(request, false)) as T
+  /**
+   * Its methods throw the CodedErrors ENGINE_ERROR, ENGINE_UNAVAILABLE (retryable), ENGINE_TOO_OLD and STEP_ABORTED.
+   * @param signal ends its requests and streams
+   */
+  docker(signal?: AbortSignal): Docker {
+    return over((asked) => this.send(asked, signal), signal)
   }
 
-  /** Returns the response body as a stream; destroy the stream to end the request. Throws the same errors as `json`. */
-  async stream(request: EngineRequest): Promise<Readable> {
-    return (await this.#send(request, true)) as Readable
+  /** Destroy the stream to end the request. Throws like `docker`. */
+  async events(filters: EventFilters, signal: AbortSignal): Promise<Readable> {
+    return (await this.docker(signal).getEvents({ filters })) as Readable
+  }
+
+  /** Destroy the stream to end the request. Throws like `docker`. */
+  async logs(containerId: string, options: Docker.ContainerLogsOptions, signal?: AbortSignal): Promise<Readable> {
+    // The types of dockerode promise a stream only to a follower.
+    const logs = this.docker(signal)
+      .getContainer(containerId)
+      .logs(options as { follow: true })
+    return (await logs) as Readable
   }
 
   /** A new connection, from which nothing is read. @throws {CodedError} ENGINE_UNAVAILABLE */
   async socket(): Promise<Socket> {
     const to = addressOptions(this.#address)
-    const socket =
-      'host' in to ? connect(Number(to.port), to.host.replace(/^http:\/\/\[?|\]$/g, '')) : connect(to.socketPath)
+    const socket = 'host' in to ? connect(to) : connect(to.socketPath)
     socket.pause().on('error', () => {}) // a later error shows as the end of the connection
     try {
       await once(socket, 'connect')
       return socket
     } catch (error) {
-      throw toCoded(error, undefined)
+      throw unanswered(error, undefined)
     }
   }
 
-  async #send(request: EngineRequest, isStream: boolean): Promise<unknown> {
-    const connected = await unlessAborted(this.#connect(), request.signal)
-    if (!connected) throw stepAborted()
-    return dial(connected.docker, request, isStream)
+  protected async send(asked: EngineRequest, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+    const own = await unlessAborted(this.apiVersion(), signal)
+    if (own === undefined || signal?.aborted) throw stepAborted()
+    const version = apiRank(own) < apiRank(API_VERSION_MAX) ? own : API_VERSION_MAX
+    return this.#respond({ ...asked, path: `/v${version}${asked.path}` }, signal)
   }
 
-  #connect(): Promise<{ readonly docker: Docker; readonly apiVersion: string }> {
-    this.#connecting ??= this.#negotiate().catch((error: unknown) => {
-      this.#connecting = undefined
-      throw error
-    })
-    return this.#connecting
+  async #respond({ body, ...head }: EngineRequest, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+    try {
+      return await responseTo(request({ ...addressOptions(this.#address), ...head, agent: this.#agent, signal }), body)
+    } catch (error) {
+      throw unanswered(error, signal)
+    }
   }
 
-  async #negotiate() {
-    const { default: DockerClient } = await import('dockerode')
-    const options = { ...addressOptions(this.#address), agent: this.#agent }
-    const { ApiVersion: apiVersion } = (await dial(
-      new DockerClient(options),
-      { method: 'GET', path: '/version' },
-      false,
-    )) as { ApiVersion: string }
-    if (apiRank(apiVersion) < apiRank(API_VERSION_MIN))
-      throw new CodedError(
-        'ENGINE_TOO_OLD',
-        `the Docker Engine at ${this.#address} supports API ${apiVersion}, but ${API_VERSION_MIN} (Docker 20.10) or later is needed`,
-      )
-    const spoken = apiRank(apiVersion) < apiRank(API_VERSION_MAX) ? apiVersion : API_VERSION_MAX
-    return { docker: new DockerClient({ ...options, version: `v${spoken}` }), apiVersion }
+  async #negotiate(): Promise<string> {
+    const { ApiVersion } = await over((asked) => this.#respond(asked, undefined), undefined).version()
+    if (apiRank(ApiVersion) >= apiRank(API_VERSION_MIN)) return ApiVersion
+    throw new CodedError(
+      'ENGINE_TOO_OLD',
+      `the Docker Engine at ${this.#address} supports API ${ApiVersion}, but ${API_VERSION_MIN} (Docker 20.10) or later is needed`,
+    )
   }
+}
+
+function over(send: (asked: EngineRequest) => Promise<IncomingMessage>, signal: AbortSignal | undefined): Docker {
+  return dockerOver({ send, broken: (cause) => unanswered(cause, signal), maxBytes: Number.POSITIVE_INFINITY })
 }
 
 function addressOptions(
   address: string,
-): { readonly socketPath: string } | { readonly host: string; readonly port: string } {
-  const tcp = /^(?:tcp|http):\/\/(.+):(\d+)\/?$/.exec(address)
-  if (tcp) return { host: `http://${tcp[1]!}`, port: tcp[2]! }
-  return { socketPath: address.replace(/^unix:\/\//, '') }
+): { readonly socketPath: string } | { readonly host: string; readonly port: number } {
+  const tcp = /^(?:tcp|http):\/\/\[?(.+?)\]?:(\d+)\/?$/.exec(address)
+  return tcp ? { host: tcp[1]!, port: Number(tcp[2]) } : { socketPath: address.replace(/^unix:\/\//, '') }
 }
 
-function dial(docker: Docker, request: EngineRequest, isStream: boolean): Promise<unknown> {
-  const { method, path, query, body, registryAuth, signal } = request
-  if (signal?.aborted) return Promise.reject(stepAborted())
-  return new Promise((resolve, reject) => {
-    docker.modem.dial(
-      {
-        path: `${path}?`,
-        method,
-        // Both fields are always set, because otherwise dockerode writes the whole body into the URL.
-        options: { _query: query ?? {}, _body: body ?? {} },
-        isStream,
-        statusCodes: OK_STATUS,
-        ...(registryAuth && { authconfig: { base64: registryAuth } }),
-        ...(signal && { abortSignal: signal }),
-      },
-      (error: unknown, result: unknown) => {
-        if (error) reject(toCoded(error, signal))
-        else resolve(result)
-      },
-    )
-  })
-}
-
-function toCoded(error: unknown, signal: AbortSignal | undefined): CodedError {
+function unanswered(cause: unknown, signal: AbortSignal | undefined): CodedError {
   if (signal?.aborted) return stepAborted()
-  const status = error instanceof Error && 'statusCode' in error ? error.statusCode : undefined
-  if (typeof status !== 'number')
-    return new CodedError('ENGINE_UNAVAILABLE', `the Docker Engine does not answer: ${errorMessage(error)}`, {
-      retryable: true,
-      cause: error,
-    })
-  return new CodedError('ENGINE_ERROR', engineMessage(error), { details: { status } })
-}
-
-/** The engine's own text, without dockerode's prefix. */
-function engineMessage(error: unknown): string {
-  const json: unknown = error instanceof Error && 'json' in error ? error.json : undefined
-  const own = typeof json === 'object' && json !== null && 'message' in json ? json.message : undefined
-  if (typeof own === 'string') return own
-  return errorMessage(error)
-    .replace(/^\(HTTP code \d+\) .*? - /, '')
-    .trim()
+  const message = `the Docker Engine does not answer: ${errorMessage(cause)}`
+  return new CodedError('ENGINE_UNAVAILABLE', message, { retryable: true, cause })
 }

@@ -38,10 +38,7 @@ export class EngineExits {
   /** Call this before the containers are listed, and the returned function afterwards. Throws as EngineClient does. */
   async lists(engine: EngineClient, signal: AbortSignal): Promise<() => void> {
     const seenMs = this.#clock.wallMs()
-    const [startedAt, info] = await Promise.all([
-      this.#askStart(signal),
-      engine.json<{ readonly LiveRestoreEnabled?: boolean }>({ method: 'GET', path: '/info', signal }),
-    ])
+    const [startedAt, info] = await Promise.all([this.#askStart(signal), engine.docker(signal).info()])
     const run = { startedAt, seenMs, hasLiveRestore: info.LiveRestoreEnabled === true }
     this.#listing = run
     return () => {
@@ -78,12 +75,7 @@ export class EngineExits {
   async #askStart(signal?: AbortSignal): Promise<string> {
     const engine = new EngineClient(this.#address)
     try {
-      const networks = await engine.json<readonly { readonly Name: string; readonly Created: string }[]>({
-        method: 'GET',
-        path: '/networks',
-        query: { filters: { type: ['builtin'] } },
-        ...(signal && { signal }),
-      })
+      const networks = await engine.docker(signal).listNetworks({ filters: { type: ['builtin'] } })
       return networks.find(({ Name }) => Name === 'bridge')?.Created ?? ''
     } finally {
       engine.close()

@@ -1,15 +1,13 @@
 // Keeps the engine's network `docker_gwbridge`, which every node of Docker's Swarm has. No task is attached to it here, but stacks such
 // as swarmprom reach the host at its address, and programs of the host listen there for containers only.
 
+import type Docker from 'dockerode'
 import { ENGINE_GATEWAY_BRIDGE } from '../../overlay/records/data-plane-config.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { isEngineError } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 
-interface BridgeSettings {
-  readonly IPAM?: unknown
-  readonly EnableIPv6?: boolean
-  readonly Options: Readonly<Record<string, string>>
-}
+type BridgeSettings = Pick<Docker.NetworkCreateOptions, 'IPAM' | 'EnableIPv6' | 'Options'>
 
 /** As in libnetwork's `createGWNetwork`. */
 const DEFAULT_SETTINGS: BridgeSettings = {
@@ -44,12 +42,7 @@ export class GatewayBridge {
 }
 
 async function settingsOf(engine: EngineClient, signal: AbortSignal): Promise<BridgeSettings | undefined> {
-  const networks = await engine.json<readonly (BridgeSettings & { readonly Name: string })[]>({
-    method: 'GET',
-    path: '/networks',
-    query: { filters: { name: [ENGINE_GATEWAY_BRIDGE] } },
-    signal,
-  })
+  const networks = await engine.docker(signal).listNetworks({ filters: { name: [ENGINE_GATEWAY_BRIDGE] } })
   const found = networks.find(({ Name }) => Name === ENGINE_GATEWAY_BRIDGE)
   return found && { IPAM: found.IPAM, EnableIPv6: found.EnableIPv6 === true, Options: found.Options }
 }
@@ -58,5 +51,5 @@ async function create(engine: EngineClient, settings: BridgeSettings, signal: Ab
   // The label keeps swarmd's `network prune` away. It is empty, because this network is no part of a cluster network.
   const Labels = { [NETWORK_ID_KEY]: '' }
   const body = { ...settings, Name: ENGINE_GATEWAY_BRIDGE, Driver: 'bridge', CheckDuplicate: true, Labels }
-  await engine.json({ method: 'POST', path: '/networks/create', body, signal })
+  await engine.docker(signal).createNetwork(body)
 }

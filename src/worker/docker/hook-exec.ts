@@ -5,10 +5,10 @@ import type { CommandHook } from '../../api/hooks/task-hooks.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { stepAborted, taskFailed } from '../executor.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { isEngineError, unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 import { execOutput } from './exec-output.ts'
 import type { HookOutput } from './hook-output.ts'
-import type { InspectedContainer } from './observed.ts'
 
 export interface HookRun {
   readonly engine: EngineClient
@@ -65,33 +65,23 @@ export async function runExec(
 
 async function create({ engine, containerId, signal }: HookRun, hook: CommandHook): Promise<string> {
   const body = {
-    Cmd: hook.command,
+    Cmd: [...hook.command],
     User: hook.user,
     Privileged: hook.isPrivileged,
     WorkingDir: hook.workingDir,
-    Env: hook.environment,
+    Env: [...hook.environment],
     AttachStdout: true,
     AttachStderr: true,
   }
-  const path = `/containers/${containerId}/exec`
-  return (await engine.json<{ Id: string }>({ method: 'POST', path, body, signal })).Id
+  return (await engine.docker(signal).getContainer(containerId).exec(body)).id
 }
 
 /** undefined if the engine has forgotten the exec */
-async function stateOf({ engine, signal }: HookRun, execId: string): Promise<ExecState | undefined> {
-  try {
-    return await engine.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json`, signal })
-  } catch (error) {
-    if (isEngineError(error, 404)) return undefined
-    throw error
-  }
+function stateOf({ engine, signal }: HookRun, execId: string): Promise<ExecState | undefined> {
+  return engine.docker(signal).getExec(execId).inspect().catch(unlessGone)
 }
 
 async function isAlive({ engine, containerId, signal }: HookRun): Promise<boolean> {
-  const { State } = await engine.json<InspectedContainer>({
-    method: 'GET',
-    path: `/containers/${containerId}/json`,
-    signal,
-  })
+  const { State } = await engine.docker(signal).getContainer(containerId).inspect()
   return State.Status === 'running' || State.Status === 'paused'
 }

@@ -5,15 +5,12 @@
 import { readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { formatAddress, parseCidr } from '../../lib/cidr.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 
 const HOST_GATEWAY = 'host-gateway'
 
 /** The fields that are read from GET /networks/bridge. */
-interface DefaultBridge {
-  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string; readonly Gateway?: string }[] | null }
-}
-
 export class HostGateway {
   readonly #engine: EngineClient
   #told: readonly string[] | undefined
@@ -28,14 +25,10 @@ export class HostGateway {
    */
   async addresses(): Promise<readonly string[]> {
     if (this.#told) return this.#told
-    try {
-      const { IPAM } = await this.#engine.json<DefaultBridge>({ method: 'GET', path: '/networks/bridge' })
-      // Some engines list the gateway only after a restart. Until then, use the first address of the subnet.
-      return (IPAM.Config ?? []).flatMap(({ Subnet = '', Gateway }) => Gateway || firstAddress(Subnet) || [])
-    } catch (error) {
-      if (isEngineError(error, 404)) return [] // dockerd runs with --bridge=none
-      throw error
-    }
+    // There is none if dockerd runs with --bridge=none.
+    const bridge = await this.#engine.docker().getNetwork('bridge').inspect().catch(unlessGone)
+    // Some engines list the gateway only after a restart. Until then, use the first address of the subnet.
+    return (bridge?.IPAM?.Config ?? []).flatMap(({ Subnet = '', Gateway }) => Gateway || firstAddress(Subnet) || [])
   }
 
   /**
@@ -43,8 +36,7 @@ export class HostGateway {
    * @param extra the container's own hosts, `name:address`
    */
   async given(containerId: string, extra: readonly string[]): Promise<readonly string[] | undefined> {
-    const path = `/containers/${containerId}/json`
-    const { HostnamePath } = await this.#engine.json<{ readonly HostnamePath: string }>({ method: 'GET', path })
+    const { HostnamePath } = await this.#engine.docker().getContainer(containerId).inspect()
     // `HostsPath` names our own hosts file, since that is mounted in the container. The engine still writes its hosts file, beside the
     // hostname file.
     const hosts = await readFile(join(dirname(HostnamePath), 'hosts'), 'utf8').catch(() => '')

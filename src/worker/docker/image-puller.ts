@@ -9,7 +9,8 @@ import type { PullPolicy } from '../../api/service-labels.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { stepAborted } from '../executor.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 import { lines } from './lines.ts'
 import { isPullRefusal } from './pull-refusal.ts'
 import { type PullStall, PullWatch } from './pull-watch.ts'
@@ -107,13 +108,7 @@ export class ImagePuller {
   }
 
   async has(image: string, signal: AbortSignal): Promise<boolean> {
-    try {
-      await this.#engine.json({ method: 'GET', path: `/images/${image}/json`, signal })
-      return true
-    } catch (error) {
-      if (isEngineError(error, 404)) return false
-      throw error
-    }
+    return (await this.#engine.docker(signal).getImage(image).inspect().catch(unlessGone)) !== undefined
   }
 
   async #fetch(image: string, registryAuth: string, watch: PullWatch, signal: AbortSignal): Promise<void> {
@@ -124,13 +119,9 @@ export class ImagePuller {
     }
     let body: Readable
     try {
-      body = await this.#engine.stream({
-        method: 'POST',
-        path: '/images/create',
-        query: { fromImage: name, tag },
-        registryAuth,
-        signal,
-      })
+      body = (await this.#engine
+        .docker(signal)
+        .createImage({ base64: registryAuth }, { fromImage: name, tag })) as Readable
     } catch (error) {
       if (error instanceof CodedError && error.code === 'ENGINE_ERROR') throw failure(error.message, error)
       throw error

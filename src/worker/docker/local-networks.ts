@@ -3,6 +3,7 @@
 // container often follows soon. `hold` keeps a part from being removed between a container's creation and its start.
 
 import { isDeepStrictEqual } from 'node:util'
+import type Docker from 'dockerode'
 import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -10,7 +11,8 @@ import { type NamedContainer, restoreOwnName } from '../../overlay/driver/own-na
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
 import { taskFailed } from '../executor.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { isEngineError, unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 import { apiRank } from './engine-features.ts'
 import { nodeLocalFields } from './node-local-part.ts'
 import { clusterNameOf, partNameBeside } from './part-names.ts'
@@ -25,14 +27,6 @@ interface InspectedContainer extends NamedContainer {
 }
 
 /** The fields that are read from GET /networks and GET /networks/{id}. */
-interface EngineNetwork {
-  readonly Id: string
-  readonly Name: string
-  readonly Driver: string
-  readonly Labels: Readonly<Record<string, string>> | null
-  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string }[] | null }
-}
-
 /** The fields that are read from GET /containers/json. */
 interface ListedContainer {
   readonly State: string
@@ -115,11 +109,7 @@ export class LocalNetworks {
     try {
       const networks = await this.#ours()
       if (networks.length === 0) return false
-      const containers = await this.#engine.json<readonly ListedContainer[]>({
-        method: 'GET',
-        path: '/containers/json',
-        query: { all: true },
-      })
+      const containers: readonly ListedContainer[] = await this.#engine.docker().listContainers({ all: true })
       const used = new Set(
         containers
           // Leave out containers of ended tasks, since they never start again. Other stopped containers keep their
@@ -167,17 +157,17 @@ export class LocalNetworks {
   }
 
   async #keepOwnName(id: string): Promise<void> {
-    const container = await this.#engine.json<InspectedContainer>({ method: 'GET', path: `/containers/${id}/json` })
+    const container: InspectedContainer = await this.#engine.docker().getContainer(id).inspect()
     const endpoints = Object.values(container.NetworkSettings.Networks ?? {})
     await restoreOwnName(container, endpoints.flatMap((one) => [one.IPAddress, one.GlobalIPv6Address]).filter(Boolean))
   }
 
   /** @param left gets the ids of the disconnected containers */
   async #vacate(id: string, left: Set<string>): Promise<void> {
-    const path = `/networks/${id}`
-    const { Containers } = await this.#engine.json<{ readonly Containers: object | null }>({ method: 'GET', path })
+    const network = this.#engine.docker().getNetwork(id)
+    const { Containers } = await network.inspect()
     for (const Container of Object.keys(Containers ?? {})) {
-      await this.#engine.json({ method: 'POST', path: `${path}/disconnect`, body: { Container, Force: true } })
+      await network.disconnect({ Container, Force: true })
       left.add(Container)
     }
     await this.#remove(id)
@@ -188,13 +178,9 @@ export class LocalNetworks {
     return new Map((await this.#ours()).map((network) => [network.Name, clusterIdOf(network)]))
   }
 
-  async #ours(id?: string): Promise<readonly EngineNetwork[]> {
+  async #ours(id?: string): Promise<readonly Docker.NetworkInspectInfo[]> {
     const label = [id === undefined ? NETWORK_ID_KEY : `${NETWORK_ID_KEY}=${id}`]
-    const all = await this.#engine.json<readonly EngineNetwork[]>({
-      method: 'GET',
-      path: '/networks',
-      query: { filters: { label } },
-    })
+    const all = await this.#engine.docker().listNetworks({ filters: { label } })
     // docker_gwbridge has the label without an id
     return all.filter((network) => clusterIdOf(network) !== '')
   }
@@ -246,7 +232,7 @@ export class LocalNetworks {
     throw taskFailed(`network with name ${beside} already exists`)
   }
 
-  async #replace(network: LocalNetwork, { Id }: EngineNetwork): Promise<void> {
+  async #replace(network: LocalNetwork, { Id }: Docker.NetworkInspectInfo): Promise<void> {
     await this.#remove(Id).catch((error: unknown) => {
       throw asTaskFailure(error, network)
     })
@@ -260,11 +246,7 @@ export class LocalNetworks {
       const own =
         nodeLocal &&
         (await this.#after(`configuration ${nodeLocal.configFrom}`, () => nodeLocalFields(this.#engine, nodeLocal)))
-      await this.#engine.json({
-        method: 'POST',
-        path: '/networks/create',
-        body: { ...createBody(network, name), ...own },
-      })
+      await this.#engine.docker().createNetwork({ ...createBody(network, name), ...own })
       return true
     } catch (error) {
       if (isEngineError(error, 409)) return false
@@ -280,7 +262,7 @@ export class LocalNetworks {
     )
   }
 
-  async #removeUnheld(network: EngineNetwork): Promise<boolean> {
+  async #removeUnheld(network: Docker.NetworkInspectInfo): Promise<boolean> {
     const id = clusterIdOf(network)
     if (this.#holders.has(id)) return false
     this.#ready.delete(id)
@@ -299,11 +281,7 @@ export class LocalNetworks {
   }
 
   async #remove(id: string): Promise<void> {
-    try {
-      await this.#engine.json({ method: 'DELETE', path: `/networks/${id}` })
-    } catch (error) {
-      if (!isEngineError(error, 404)) throw error
-    }
+    await this.#engine.docker().getNetwork(id).remove().catch(unlessGone)
   }
 }
 
@@ -313,7 +291,7 @@ function neededNetworks({ NetworkSettings, HostConfig }: ListedContainer): reado
   return names.length > 0 ? [...names, HostConfig?.NetworkMode ?? ''] : []
 }
 
-function clusterIdOf({ Labels }: EngineNetwork): string {
+function clusterIdOf({ Labels }: Docker.NetworkInspectInfo): string {
   return Labels?.[NETWORK_ID_KEY] ?? ''
 }
 
@@ -321,7 +299,7 @@ function isWithoutIpv4({ driver, subnets }: LocalNetwork): boolean {
   return driver !== undefined && subnets.every(({ subnet }) => subnet.includes(':'))
 }
 
-function createBody(network: LocalNetwork, name: string): Readonly<Record<string, unknown>> {
+function createBody(network: LocalNetwork, name: string): Docker.NetworkCreateOptions {
   const { id, driver, subnets, options } = network
   return {
     Name: name,
@@ -342,10 +320,10 @@ function createBody(network: LocalNetwork, name: string): Readonly<Record<string
   }
 }
 
-function isSame(network: LocalNetwork, found: EngineNetwork): boolean {
+function isSame(network: LocalNetwork, found: Docker.NetworkInspectInfo): boolean {
   if (found.Driver !== (network.driver ?? network.nodeLocal?.driver ?? 'bridge')) return false
   if (network.driver === undefined) return true
-  const there = new Set((found.IPAM.Config ?? []).map(({ Subnet }) => Subnet))
+  const there = new Set((found.IPAM?.Config ?? []).map(({ Subnet }) => Subnet))
   return there.size === network.subnets.length && network.subnets.every(({ subnet }) => there.has(subnet))
 }
 

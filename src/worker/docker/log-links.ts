@@ -4,6 +4,7 @@
 import { createReadStream } from 'node:fs'
 import { link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type Docker from 'dockerode'
 import type { LogOrigin } from '../../api/logs/kept-logs.ts'
 import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
 import type { Task } from '../../api/objects.ts'
@@ -14,12 +15,6 @@ import type { Log } from '../../lib/log.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { EngineClient } from './engine-client.ts'
 import { lines } from './lines.ts'
-
-interface Inspected {
-  readonly LogPath?: string
-  readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
-  readonly HostConfig: { readonly LogConfig: { readonly Type: string; readonly Config: Record<string, string> | null } }
-}
 
 /** The file beside a link. */
 interface Note {
@@ -106,8 +101,8 @@ export class LogLinks implements LogSafeguards {
     }
   }
 
-  #inspect({ containerId }: ObservedContainer, signal: AbortSignal): Promise<Inspected> {
-    return this.#engine.json({ method: 'GET', path: `/containers/${containerId}/json`, signal })
+  #inspect({ containerId }: ObservedContainer, signal: AbortSignal): Promise<Docker.ContainerInspectInfo> {
+    return this.#engine.docker(signal).getContainer(containerId).inspect()
   }
 
   #path(taskId: string, kind: 'link' | 'json'): string {
@@ -139,8 +134,8 @@ async function readNotes(folder: string): Promise<Map<string, Note>> {
   return notes
 }
 
-function noteOf({ LogPath: path, HostConfig: { LogConfig } }: Inspected, origin: LogOrigin): Note {
-  if (LogConfig.Type !== 'json-file' || !path) throw new Error('its log driver is not json-file')
+function noteOf({ LogPath: path, HostConfig: { LogConfig } }: Docker.ContainerInspectInfo, origin: LogOrigin): Note {
+  if (LogConfig?.Type !== 'json-file' || !path) throw new Error('its log driver is not json-file')
   const size = LogConfig.Config?.['max-size']
   // The engine reads `20m` as 20,000,000.
   const power = 'kmgtp'.indexOf(/[kmgtp]/.exec(size?.toLowerCase() ?? '')?.[0] ?? ' ') + 1

@@ -1,6 +1,7 @@
 // Bounds the logs of tasks for which nobody has chosen a bound. The engine's default driver, json-file, has none and fills the disk.
 
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 
 /** The engine's own default for its driver `local`. */
 export const ROTATION: Readonly<Record<string, string>> = { 'max-size': '20m', 'max-file': '5' }
@@ -14,18 +15,14 @@ export type LogDriverOptions = Readonly<Record<string, string>>
  */
 export async function engineLogOptions(engine: EngineClient, nodeId: string, image: string): Promise<LogDriverOptions> {
   const name = `swarmd-log-options-${nodeId}`
-  const remove = () =>
-    engine.json({ method: 'DELETE', path: `/containers/${name}`, query: { v: true } }).catch((error: unknown) => {
-      if (!isEngineError(error, 404)) throw error
-    })
+  const container = engine.docker().getContainer(name)
+  const remove = () => container.remove({ v: true }).catch(unlessGone)
   // A crash may have left it.
   await remove()
   const body = { Image: image, Entrypoint: ['true'], HostConfig: { NetworkMode: 'none' } }
-  await engine.json({ method: 'POST', path: '/containers/create', query: { name }, body })
+  await engine.docker().createContainer({ ...body, name })
   try {
-    type Inspected = { HostConfig: { LogConfig: { Config: LogDriverOptions | null } } }
-    const { HostConfig } = await engine.json<Inspected>({ method: 'GET', path: `/containers/${name}/json` })
-    return HostConfig.LogConfig.Config ?? {}
+    return (await container.inspect()).HostConfig.LogConfig?.Config ?? {}
   } finally {
     await remove()
   }

@@ -1,6 +1,7 @@
 // Brings back the networks that the engine's own `network prune` has removed: `docker_gwbridge`, and those of stranded containers
 // (stranded.ts). Nothing but a running container keeps a network from a prune.
 
+import type Docker from 'dockerode'
 import type { Network, Task } from '../../api/objects.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -8,7 +9,7 @@ import type { Log } from '../../lib/log.ts'
 import { Turns } from '../../lib/turns.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import type { DockerExecutor } from './docker-executor.ts'
-import type { EngineClient } from './engine-client.ts'
+import type { EngineClient, EventFilters } from './engine-client.ts'
 import { GatewayBridge } from './gateway-bridge.ts'
 import { lines } from './lines.ts'
 import { belongsTo, type EngineNetworks, lostNetworks, missesRestart, wishesFor } from './stranded.ts'
@@ -50,7 +51,7 @@ interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettin
 const LOOK_MS = 60_000
 /** Delay after an error, and after an event that may be one of many. */
 const SOON_MS = 3000
-const EVENTS = { type: ['network'], event: ['prune', 'destroy', 'disconnect'] }
+const EVENTS: EventFilters = { type: ['network'], event: ['prune', 'destroy', 'disconnect'] }
 
 export class NetworkKeeper {
   readonly #options: NetworkKeeperOptions
@@ -91,7 +92,7 @@ export class NetworkKeeper {
     const { engine, clock, log } = this.#options
     while (!signal.aborted) {
       try {
-        const events = await engine.stream({ method: 'GET', path: '/events', query: { filters: EVENTS }, signal })
+        const events = await engine.events(EVENTS, signal)
         this.#soon.abort()
         for await (const line of lines(events)) {
           this.#soon.abort()
@@ -133,17 +134,8 @@ export class NetworkKeeper {
     if (agent.attachments().length === 0) return true
     const concernsAll = (await executor.removeFormerEgress()) || only === undefined
     const query = { all: true, ...(!concernsAll && { filters: { id: [only] } }) }
-    const listed = await engine.json<readonly ListedContainer[]>({
-      method: 'GET',
-      path: '/containers/json',
-      query,
-      signal,
-    })
-    const networks = await engine.json<readonly { Id: string; Name: string }[]>({
-      method: 'GET',
-      path: '/networks',
-      signal,
-    })
+    const listed: readonly ListedContainer[] = await engine.docker(signal).listContainers(query)
+    const networks = await engine.docker(signal).listNetworks()
     const present = new Map(networks.map(({ Id, Name }) => [Id, Name]))
     const stranded = listed.filter(
       ({ Labels, NetworkSettings }) =>
@@ -165,7 +157,7 @@ export class NetworkKeeper {
     signal: AbortSignal,
   ): Promise<boolean> {
     const { engine, executor, agent, log } = this.#options
-    const container = await engine.json<InspectedContainer>({ method: 'GET', path: `/containers/${id}/json`, signal })
+    const container = (await engine.docker(signal).getContainer(id).inspect()) as InspectedContainer
     if (container.State.Running) return false
     const lost = lostNetworks(container.NetworkSettings?.Networks ?? {}, present)
     const holder = `stranded ${id}`
@@ -184,7 +176,7 @@ export class NetworkKeeper {
       }
       const isWhole = restored > 0 && restored === lost.length
       if (isWhole && missesRestart(container.State.Error, container.HostConfig.RestartPolicy.Name))
-        await engine.json({ method: 'POST', path: `/containers/${id}/start`, signal })
+        await engine.docker(signal).getContainer(id).start()
     } finally {
       executor.release(holder)
     }
@@ -198,10 +190,9 @@ export class NetworkKeeper {
       NetworkSettings?.Networks?.[lostName] ?? {}
     if (!NetworkID && partName === lostName) return
     const MacAddress = lostName === HostConfig.NetworkMode ? Config.MacAddress : undefined
-    const EndpointConfig = { IPAMConfig, Links, Aliases, DriverOpts, GwPriority, MacAddress }
-    const post = (name: string, action: string, body: Readonly<Record<string, unknown>>) =>
-      this.#options.engine.json({ method: 'POST', path: `/networks/${encodeURIComponent(name)}/${action}`, body })
-    await post(partName, 'connect', { Container, EndpointConfig })
-    if (partName !== lostName) await post(lostName, 'disconnect', { Container, Force: true })
+    const EndpointConfig = { IPAMConfig, Links, Aliases, DriverOpts, GwPriority, MacAddress } as Docker.EndpointSettings
+    const network = (name: string) => this.#options.engine.docker().getNetwork(encodeURIComponent(name))
+    await network(partName).connect({ Container, EndpointConfig })
+    if (partName !== lostName) await network(lostName).disconnect({ Container, Force: true })
   }
 }

@@ -1,9 +1,11 @@
 // The settings with which a node creates its part of a node-local network (api/node-local-network.ts).
 
+import type Docker from 'dockerode'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Network } from '../../api/objects.ts'
 import { taskFailed } from '../executor.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 
 export interface NodeLocalSettings {
   readonly driver: string
@@ -27,11 +29,8 @@ export function nodeLocalPart(network: Network | undefined) {
 }
 
 /** The fields of GET /networks/{id} that a network takes from its configuration network. */
-interface Configuration {
-  readonly IPAM?: { readonly Config: readonly unknown[] | null }
-  readonly Options?: unknown
-  readonly EnableIPv4?: boolean
-  readonly EnableIPv6?: boolean
+type Configuration = Pick<Docker.NetworkCreateOptions, 'IPAM' | 'Options' | 'EnableIPv6'> & {
+  readonly EnableIPv4?: boolean | undefined
 }
 
 /**
@@ -53,30 +52,25 @@ export async function nodeLocalFields(
 /** Engine 29 shows only subnets that it has allocated, and so none of a configuration network. A short-lived network reveals them. */
 async function appliedIpam(engine: EngineClient, configFrom: string, own: object): Promise<Configuration['IPAM']> {
   const Name = `swarmd-reads-${configFrom}`
-  const path = `/networks/${encodeURIComponent(Name)}`
-  const remove = () => engine.json({ method: 'DELETE', path }).catch(ignoreAbsence)
+  const network = engine.docker().getNetwork(encodeURIComponent(Name))
+  const remove = () => network.remove().catch(unlessGone)
   // A process that was killed here has left the network, which holds the subnets.
   await remove()
   try {
     const body = { ...own, Name, ConfigFrom: { Network: configFrom } }
-    await engine.json({ method: 'POST', path: '/networks/create', body })
-    return (await engine.json<Configuration>({ method: 'GET', path })).IPAM
+    await engine.docker().createNetwork(body)
+    return (await network.inspect()).IPAM
   } finally {
     await remove()
   }
 }
 
-function ignoreAbsence(error: unknown): undefined {
-  if (!isEngineError(error, 404)) throw error
-}
-
 async function configurationOf(engine: EngineClient, name: string): Promise<Configuration> {
-  const found = await engine
-    .json<Required<Configuration> & { readonly Name: string; readonly ConfigOnly: boolean }>({
-      method: 'GET',
-      path: `/networks/${encodeURIComponent(name)}`,
-    })
-    .catch(ignoreAbsence)
+  const found: (Docker.NetworkInspectInfo & Configuration) | undefined = await engine
+    .docker()
+    .getNetwork(encodeURIComponent(name))
+    .inspect()
+    .catch(unlessGone)
   if (!found?.ConfigOnly || found.Name !== name) {
     throw taskFailed(`configuration network ${JSON.stringify(name)} does not exist`)
   }

@@ -23,19 +23,22 @@ export interface InspectedContainer {
     readonly Error: string
     readonly OOMKilled?: boolean
     readonly FinishedAt?: string
-    readonly Health?: {
-      readonly Status: string
-      readonly FailingStreak?: number
-      readonly Log?: readonly { readonly ExitCode: number; readonly Output?: string }[] | null
-    } | null
+    readonly Health?:
+      | {
+          readonly Status: string
+          readonly FailingStreak?: number
+          readonly Log?: readonly { readonly ExitCode: number; readonly Output?: string }[] | null
+        }
+      | null
+      | undefined
   }
   readonly Config: {
     readonly Labels: Readonly<Record<string, string>> | null
     readonly Tty: boolean
-    readonly Healthcheck?: { readonly Retries?: number } | null
+    readonly Healthcheck?: { readonly Retries?: number | undefined } | null | undefined
     readonly ExposedPorts?: object | null
   }
-  readonly HostConfig?: { readonly Memory?: number }
+  readonly HostConfig?: { readonly Memory?: number | undefined }
   readonly Mounts?: readonly { readonly Source: string; readonly Destination: string }[] | null
   readonly NetworkSettings: RoutedNetworks & {
     readonly Ports?: Readonly<Record<string, readonly { readonly HostPort: string }[] | null>> | null

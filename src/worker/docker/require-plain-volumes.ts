@@ -2,9 +2,10 @@
 
 import { storageOf } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
-import type { ContainerSpec, Labels } from '../../api/spec.ts'
+import type { ContainerSpec } from '../../api/spec.ts'
 import { taskFailed } from '../executor.ts'
-import { type EngineClient, isEngineError } from './engine-client.ts'
+import { unlessGone } from './docker-over.ts'
+import type { EngineClient } from './engine-client.ts'
 
 /**
  * @param expanded the task's spec with its templates expanded
@@ -23,12 +24,6 @@ export async function requirePlainVolumes(engine: EngineClient, task: Task, expa
 }
 
 async function hasOptions(engine: EngineClient, name: string): Promise<boolean> {
-  try {
-    const path = `/volumes/${encodeURIComponent(name)}`
-    const { Driver, Options } = await engine.json<{ Driver: string; Options: Labels | null }>({ method: 'GET', path })
-    return storageOf({ Name: Driver, Options: Options ?? {} }) !== 'plain'
-  } catch (error) {
-    if (isEngineError(error, 404)) return false
-    throw error
-  }
+  const volume = await engine.docker().getVolume(encodeURIComponent(name)).inspect().catch(unlessGone)
+  return volume !== undefined && storageOf({ Name: volume.Driver, Options: volume.Options ?? {} }) !== 'plain'
 }

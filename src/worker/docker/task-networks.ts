@@ -44,7 +44,7 @@ export interface LocalNetwork {
 /** The engine's EndpointSettings for one network. */
 export interface EndpointSettings {
   readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string }
-  readonly Aliases?: readonly string[]
+  readonly Aliases?: string[]
   readonly DriverOpts?: DriverOptions
 }
 
@@ -287,7 +287,7 @@ function placeOf(network: Network, attachment: Attachment, facts: DataPlaneFacts
     local: network.spec.Ingress ? ingressPart(network, v4 ?? '', facts) : overlayPart(network, facts),
     settings: {
       IPAMConfig: { ...(v4 && { IPv4Address: v4 }), ...(v6 && { IPv6Address: v6 }) },
-      ...(attachment.aliases.length > 0 && { Aliases: attachment.aliases }),
+      ...(attachment.aliases.length > 0 && { Aliases: [...attachment.aliases] }),
     },
   }
 }

@@ -6,7 +6,7 @@ import { type Frame, joinFrames, withoutDetails } from '../../api/logs/log-frame
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { LogSearch } from '../../api/logs/log-search.ts'
 import { errorCode } from '../../lib/errors.ts'
-import { isEngineError } from '../docker/engine-client.ts'
+import { isEngineError } from '../docker/docker-over.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
 import { KeptLines } from './kept-lines.ts'
 import type { LogKeeper } from './log-keeper.ts'

@@ -394,7 +394,7 @@ export class EngineVolumes implements NodeVolumes {
 }
 
 async function openDisk({ engine, clock, random }: EngineVolumesOptions): Promise<Disk> {
-  const { DockerRootDir: root } = await engine.json<{ DockerRootDir: string }>({ method: 'GET', path: '/info' })
+  const { DockerRootDir: root }: { DockerRootDir: string } = await engine.docker().info()
   const volumes = join(root, 'volumes')
   if (!existsSync(volumes)) throw new CodedError('CONFLICT', `swarmd cannot read the engine's directory ${volumes}`)
   const scratch = join(root, DIRECTORY, 'scratch')

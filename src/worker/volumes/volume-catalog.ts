@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import type Docker from 'dockerode'
 import { storageOf } from '../../api/data-mounts.ts'
 import type { Labels } from '../../api/spec.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
@@ -13,7 +14,8 @@ import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
-import { type EngineClient, isEngineError } from '../docker/engine-client.ts'
+import { isEngineError, unlessGone } from '../docker/docker-over.ts'
+import type { EngineClient } from '../docker/engine-client.ts'
 import { isEmpty, moveTree, syncDisk } from './directories.ts'
 import { volumeGone } from './node-volumes.ts'
 import type { VolumeContainers } from './volume-containers.ts'
@@ -58,11 +60,7 @@ export class VolumeCatalog {
 
   /** @param signal ends the wait for the engine, which asks every plugin and waits 15 s for a silent one */
   async list(signal: AbortSignal): Promise<readonly CatalogVolume[]> {
-    const { Volumes } = await this.#engine.json<{ Volumes: readonly EngineVolume[] | null }>({
-      method: 'GET',
-      path: '/volumes',
-      signal,
-    })
+    const { Volumes }: { Volumes: readonly EngineVolume[] | null } = await this.#engine.docker(signal).listVolumes()
     const found: CatalogVolume[] = []
     for (const listed of (Volumes ?? []).filter(({ Name }) => !ANONYMOUS.test(Name))) {
       const volume = listed.Labels?.[KEPT_LABEL] === undefined ? listed : await this.#protect(listed)
@@ -202,13 +200,12 @@ export class VolumeCatalog {
     return stampsMatch(stamp, (await this.#marks.stampOf(volume.Mountpoint)) || 'none') ? volume : undefined
   }
 
-  async #find(name: string): Promise<EngineVolume | undefined> {
-    try {
-      return await this.#engine.json({ method: 'GET', path: `/volumes/${encodeURIComponent(name)}` })
-    } catch (error) {
-      if (isEngineError(error, 404)) return undefined
-      throw error
-    }
+  #find(name: string): Promise<EngineVolume | undefined> {
+    return this.#volume(name).inspect().catch(unlessGone)
+  }
+
+  #volume(name: string): Docker.Volume {
+    return this.#engine.docker().getVolume(encodeURIComponent(name))
   }
 
   /** The engine's `volume prune` spares volumes with options. So a kept volume gets options that change nothing: it mounts itself. */
@@ -217,14 +214,13 @@ export class VolumeCatalog {
     const DriverOpts = isKept
       ? { type: 'none', o: 'bind', device: join(await this.#options.root(), Name, '_data') }
       : {}
-    return plain(
-      await this.#engine.json({ method: 'POST', path: '/volumes/create', body: { Name, Labels, DriverOpts } }),
-    )
+    await this.#engine.docker().createVolume({ Name, Labels, DriverOpts })
+    return plain(await this.#volume(Name).inspect())
   }
 
   async #delete(name: string, tolerated: readonly number[]): Promise<void> {
     try {
-      await this.#engine.json({ method: 'DELETE', path: `/volumes/${encodeURIComponent(name)}` })
+      await this.#volume(name).remove()
     } catch (error) {
       if (!tolerated.some((status) => isEngineError(error, status))) throw error
     }

@@ -7,7 +7,8 @@ import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from '../docker/container-body.ts'
-import { type EngineClient, isEngineError } from '../docker/engine-client.ts'
+import { isEngineError } from '../docker/docker-over.ts'
+import type { EngineClient } from '../docker/engine-client.ts'
 import { textIn } from './directories.ts'
 import { freezerOf } from './freezer.ts'
 
@@ -21,7 +22,7 @@ interface Listed {
   readonly State: string
   readonly Created: number
   readonly Labels: Readonly<Record<string, string>> | null
-  readonly Mounts: readonly { readonly Name?: string; readonly RW: boolean }[]
+  readonly Mounts: readonly { readonly Name?: string | undefined; readonly RW: boolean }[]
 }
 
 export class VolumeContainers {
@@ -46,7 +47,7 @@ export class VolumeContainers {
 
   /** The names of all volumes that a running container can write to. */
   async written(): Promise<ReadonlySet<string>> {
-    const running = await this.#engine.json<readonly Listed[]>({ method: 'GET', path: '/containers/json' })
+    const running: readonly Listed[] = await this.#engine.docker().listContainers()
     return new Set(running.flatMap(({ Mounts }) => Mounts.flatMap(({ Name, RW }) => (RW && Name ? [Name] : []))))
   }
 
@@ -59,8 +60,7 @@ export class VolumeContainers {
   /** The engine refuses to remove a volume while a container refers to it, even an ended one. */
   async removeEndedTasks(name: string): Promise<void> {
     for (const { Id, State, Labels } of await this.#list([name])) {
-      if (State === 'exited' && Labels?.[TASK_ID_LABEL])
-        await this.#engine.json({ method: 'DELETE', path: `/containers/${Id}` })
+      if (State === 'exited' && Labels?.[TASK_ID_LABEL]) await this.#engine.docker().getContainer(Id).remove()
     }
   }
 
@@ -80,12 +80,8 @@ export class VolumeContainers {
     const failed = (how: string): CodedError =>
       new CodedError('HOOK_FAILED', `the copy hook in ${nameOf(container)} ${how}`)
     const body = { Cmd: ['sh', '-c', command], AttachStdout: true, AttachStderr: true, Tty: true, Env: ['PAGER=cat'] }
-    const { Id } = await this.#engine.json<{ Id: string }>({
-      method: 'POST',
-      path: `/containers/${container.Id}/exec`,
-      body,
-    })
-    const stream = await this.#engine.stream({ method: 'POST', path: `/exec/${Id}/start`, body: { Tty: true }, signal })
+    const exec = await this.#engine.docker().getContainer(container.Id).exec(body)
+    const stream = await this.#engine.docker(signal).getExec(exec.id).start({ Tty: true })
     const timer = this.#clock.setTimer(HOOK_TIMEOUT_MS, () => stream.destroy(failed('did not end within 10 minutes')))
     let output = ''
     try {
@@ -93,7 +89,7 @@ export class VolumeContainers {
     } finally {
       timer.cancel()
     }
-    const { ExitCode } = await this.#engine.json<{ ExitCode: number }>({ method: 'GET', path: `/exec/${Id}/json` })
+    const { ExitCode } = await exec.inspect()
     if (ExitCode !== 0) throw failed(`ended with ${ExitCode}: ${output.replace(/\p{Cc}+/gu, ' ').trim()}`)
   }
 
@@ -123,8 +119,7 @@ export class VolumeContainers {
       )
     }
     try {
-      for (const id of running)
-        await this.#whileRunning(id, () => this.#engine.json({ method: 'POST', path: `/containers/${id}/pause` }))
+      for (const id of running) await this.#whileRunning(id, () => this.#engine.docker().getContainer(id).pause())
       const before = await this.#starts(names)
       await Promise.race([work(over.signal), ...(running.length > 0 ? [limit()] : [])])
       if ([...(await this.#starts(names))].some((start) => !before.has(start))) throw disturbed()
@@ -169,7 +164,7 @@ export class VolumeContainers {
   /** Returns false if the container is gone, or not paused. */
   async #unpause(id: string): Promise<boolean> {
     try {
-      await this.#engine.json({ method: 'POST', path: `/containers/${id}/unpause` })
+      await this.#engine.docker().getContainer(id).unpause()
       return true
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
@@ -183,11 +178,9 @@ export class VolumeContainers {
       await work()
     } catch (error) {
       const hasEnded = await this.#engine
-        .json<{ State: { Running: boolean } }>({
-          method: 'GET',
-          path: `/containers/${id}/json`,
-          ...(signal && { signal }),
-        })
+        .docker(signal)
+        .getContainer(id)
+        .inspect()
         .then(
           ({ State }) => !State.Running,
           (cause: unknown) => isEngineError(cause, 404),
@@ -202,10 +195,7 @@ export class VolumeContainers {
     if (started.some(({ State }) => State === 'running' || State === 'restarting')) throw disturbed()
     const describe = async ({ Id, State, Labels }: Listed): Promise<string> => {
       if (Labels?.[TASK_ID_LABEL]) return `${Id} ${State}` // a task's container starts only once
-      const found = await this.#engine.json<{ State: { StartedAt: string } }>({
-        method: 'GET',
-        path: `/containers/${Id}/json`,
-      })
+      const found = await this.#engine.docker().getContainer(Id).inspect()
       return `${Id} ${State} ${found.State.StartedAt}`
     }
     return new Set(await Promise.all(started.map(describe)))
@@ -218,11 +208,7 @@ export class VolumeContainers {
   }
 
   #list(names: readonly string[]): Promise<readonly Listed[]> {
-    return this.#engine.json({
-      method: 'GET',
-      path: '/containers/json',
-      query: { all: true, filters: { volume: names } },
-    })
+    return this.#engine.docker().listContainers({ all: true, filters: { volume: [...names] } })
   }
 }
 

@@ -1,0 +1,101 @@
+// dockerode's typed methods over a connection of ours. Its own transport, docker-modem, copies the body of a `create` into the URL, follows
+// redirects with a request whose failure ends the process, waits for ever if an answer breaks off, and prefers DOCKER_HOST to a given socket.
+
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import { stringify } from 'node:querystring'
+import Docker from 'dockerode'
+import { CodedError } from '../../lib/errors.ts'
+import { readAnswer } from '../../lib/http-exchange.ts'
+
+export interface EngineRequest {
+  readonly method: string
+  /** with the query, without the API version */
+  readonly path: string
+  readonly headers: OutgoingHttpHeaders
+  readonly body: string | undefined
+}
+
+export interface EngineTransport {
+  readonly send: (request: EngineRequest) => Promise<IncomingMessage>
+  /** the error for an answer that breaks off or is too large */
+  readonly broken: (cause: unknown) => CodedError
+  readonly maxBytes: number
+}
+
+/** What a method of dockerode asks of its modem. */
+interface Dial {
+  readonly method: string
+  readonly path: string
+  readonly options?: Readonly<Record<string, unknown>>
+  readonly authconfig?: { readonly base64?: string }
+  readonly isStream?: boolean
+}
+
+/** 304: the container has already started, or stopped. */
+const OK_STATUSES: readonly number[] = [200, 201, 204, 304]
+
+/**
+ * The methods throw ENGINE_ERROR if the engine refuses, and otherwise the errors of the transport. `logs` always gives a stream. Names and
+ * ids become part of the path as they are, so the caller escapes them. `abortSignal` is not supported: it belongs to the transport.
+ */
+export function dockerOver(transport: EngineTransport): Docker {
+  const dial = (call: Dial, done: (error: unknown, result?: unknown) => void): void => {
+    exchange(transport, call).then((result) => done(null, result), done)
+  }
+  return new Docker({ modem: { dial } } as Docker.DockerOptions)
+}
+
+/** Whether the engine has refused; if `status` is given, with that one. The error's message is then the engine's own text. */
+export function isEngineError(error: unknown, status?: number): boolean {
+  if (!(error instanceof CodedError) || error.code !== 'ENGINE_ERROR') return false
+  return status === undefined || error.details.status === status
+}
+
+/** For `catch`: undefined if the engine lacks the object. */
+export function unlessGone(error: unknown): undefined {
+  if (!isEngineError(error, 404)) throw error
+}
+
+/** For `catch`: undefined if the engine has answered with any error. */
+export function unlessRefused(error: unknown): undefined {
+  if (!isEngineError(error)) throw error
+}
+
+async function exchange({ send, broken, maxBytes }: EngineTransport, call: Dial): Promise<unknown> {
+  const response = await send(requestOf(call))
+  const isOk = OK_STATUSES.includes(response.statusCode ?? 0)
+  // Otherwise a log that is not followed would be read into memory.
+  if (isOk && (call.isStream || call.path.endsWith('/logs?'))) return response
+  const { status, body } = await readAnswer(response, maxBytes).catch((cause: unknown) => {
+    throw broken(cause)
+  })
+  const json = jsonOf(body)
+  if (isOk) return json
+  const { message } = json as { readonly message?: unknown }
+  throw new CodedError('ENGINE_ERROR', typeof message === 'string' ? message : body.trim(), { details: { status } })
+}
+
+/** dockerode mixes query and body in one object. In Docker's API, only the fields of a body begin with a capital. */
+function requestOf({ method, path, options = {}, authconfig }: Dial): EngineRequest {
+  const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  const fields = given.filter(([name]) => /^[A-Z]/.test(name))
+  const parameters = given
+    .filter((entry) => !fields.includes(entry))
+    .map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)])
+  const query = stringify(Object.fromEntries(parameters))
+  const body = fields.length > 0 ? JSON.stringify(Object.fromEntries(fields)) : undefined
+  const headers = {
+    ...(body && { 'content-type': 'application/json' }),
+    ...(authconfig?.base64 && { 'x-registry-auth': authconfig.base64 }),
+  }
+  return { method, path: path.replace(/\?$/, '') + (query && `?${query}`), headers, body }
+}
+
+/** Never null, because dockerode reads fields of the result where nobody would catch an error. */
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text) ?? {}
+  } catch {
+    return {}
+  }
+}
