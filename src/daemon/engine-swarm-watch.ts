@@ -1,10 +1,10 @@
 // Logs an error when the Docker Engine enters a Swarm of its own while swarmd runs, for example after `docker swarm init` on the engine's
 // socket. That Swarm and swarmd's cluster would compete for ports and networks, so swarmd refuses to start beside such an engine.
 
-import type { ClientRequest } from 'node:http'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import type { EventFilters } from '../worker/docker/engine-client.ts'
 import { enginesSwarmProblem, refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
 import type { Engine } from './engine/engine.ts'
 import { asObject } from './engine/engine-json.ts'
@@ -12,7 +12,7 @@ import { asObject } from './engine/engine-json.ts'
 /** An engine that joins an existing Swarm sends no event, so its state is read regularly. */
 const LOOK_MS = 10_000
 /** Events that `docker swarm init` causes, because it creates a node and a network. They make swarmd check the engine at once. */
-const EVENTS = `/events?filters=${encodeURIComponent(JSON.stringify({ type: ['node', 'network'], event: ['create'] }))}`
+const EVENTS: EventFilters = { type: ['node', 'network'], event: ['create'] }
 
 export interface EngineSwarmWatchOptions {
   readonly engine: Engine
@@ -44,16 +44,20 @@ export class EngineSwarmWatch {
   async run(signal: AbortSignal): Promise<void> {
     const { engine, isMember, clock } = this.#options
     let event = new AbortController()
-    let listening: ClientRequest | undefined
+    let isListening = false
     while (!signal.aborted) {
       const isDue = event.signal.aborted || clock.nowMs() - this.#observedMs > 2 * LOOK_MS
       event = new AbortController()
-      if (!listening || listening.destroyed) listening = listen(engine, () => event.abort())
+      if (!isListening) {
+        isListening = true
+        void listen(engine, () => event.abort(), signal).then(() => {
+          isListening = false
+        })
+      }
       if (!isMember()) this.#report('')
       else if (isDue) this.#report(await problemOf(engine, signal))
       await sleep(clock, LOOK_MS, signal, event.signal)
     }
-    listening?.destroy()
   }
 
   #report(problem: string | undefined): void {
@@ -66,16 +70,13 @@ export class EngineSwarmWatch {
   }
 }
 
-function listen(engine: Engine, onEvent: () => void): ClientRequest {
-  const request = engine.request({ path: EVENTS, headers: { host: 'docker' } })
-  request.on('error', () => {}) // the engine does not run: the next round tries again
-  request.on('response', (answer) => {
-    answer.on('error', () => {})
-    // the text of a refusal is no event
-    if (answer.statusCode === 200) answer.on('data', onEvent)
-    else request.destroy()
-  })
-  return request.end()
+/** Resolves when the events end. */
+async function listen(engine: Engine, onEvent: () => void, signal: AbortSignal): Promise<void> {
+  try {
+    for await (const _ of await engine.docker(signal, 'newest').getEvents({ filters: EVENTS })) onEvent()
+  } catch {
+    // The engine does not run, or refuses: the next round tries again.
+  }
 }
 
 /** @returns a text for the log if the engine is in swarm mode; '' if it is not; undefined if it does not answer */

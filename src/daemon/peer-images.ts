@@ -8,13 +8,14 @@ import { CodedError } from '../lib/errors.ts'
 import type { ImageCopier } from '../manager/dispatcher/image-supply.ts'
 import { type ImageRoute, passImage } from '../manager/links/pass-image.ts'
 import type { Manager } from '../manager/manager.ts'
+import { unlessRefused } from '../worker/docker/docker-over.ts'
 import { type ImageContents, listedContents } from './api/cluster/image-contents.ts'
 import { copyImage, type ImageSource, imageSource, savedName } from './api/cluster/image-copy.ts'
 import { canRun } from './api/cluster/image-platform.ts'
 import { type EngineImage, engineImage } from './api/engine/engine-image.ts'
 import { nodeEngine } from './api/engine/node-engine.ts'
 import type { Engine } from './engine/engine.ts'
-import { asObject, asText, parseJson } from './engine/engine-json.ts'
+import { asText } from './engine/engine-json.ts'
 
 /** A node whose engine hangs must not hold back the nodes after it. */
 const LOOK_MS = 20_000
@@ -66,9 +67,8 @@ export function peerImages(
 
 /** The image's id; empty if the container is gone. */
 async function imageOfContainer(engine: Engine, containerId: string): Promise<readonly string[]> {
-  const path = await engine.versionedPath(41, `/containers/${encodeURIComponent(containerId)}/json`)
-  const { status, body } = await engine.get(path)
-  return status === 200 ? [asText(asObject(parseJson(body)).Image)] : []
+  const found = await engine.docker().getContainer(encodeURIComponent(containerId)).inspect().catch(unlessRefused)
+  return found ? [asText(found.Image)] : []
 }
 
 /** Leaves the reading and sending to the nodes, and falls back on `relayed`. */

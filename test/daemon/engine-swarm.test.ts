@@ -79,7 +79,9 @@ t.test('the engine is asked only when nobody else brings its answers', async (t)
   const told: string[] = []
   const log: Log = { ...silentLog, error: (_fields, message) => told.push(message) }
   const asked = new Engine(address, clock)
-  const questions = t.capture(asked, 'get', asked.get)
+  const questions = t.captureFn(() => Promise.resolve({}))
+  const docker = asked.docker.bind(asked)
+  asked.docker = (...args) => Object.assign(docker(...args), { info: questions })
   const watcher = new EngineSwarmWatch({ engine: asked, isMember: () => true, clock, log })
   const end = new AbortController()
   watcher.observe({ Swarm: { LocalNodeState: 'inactive' } })
@@ -88,10 +90,10 @@ t.test('the engine is asked only when nobody else brings its answers', async (t)
     await clock.advance(10_500)
     watcher.observe({ Swarm: { LocalNodeState: 'active' } })
   }
-  t.same(questions(), [])
+  t.same(questions.calls, [])
   t.same(told, ['the Docker Engine has a swarm of its own: swarmd will not start again beside it'])
   await clock.advance(30_000)
-  t.match(questions(), [{ args: ['/info'] }])
+  t.not(questions.calls.length, 0)
   end.abort()
   await watch
 })

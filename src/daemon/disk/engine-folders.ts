@@ -2,8 +2,9 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { unlessRefused } from '../../worker/docker/docker-over.ts'
 import type { Engine } from '../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../engine/engine-json.ts'
 
 const CONTAINERD_CONFIG = '/etc/containerd/config.toml'
 const CONTAINERD_ROOT = '/var/lib/containerd'
@@ -13,7 +14,7 @@ const CONTAINERD_ROOT = '/var/lib/containerd'
  * @throws {CodedError} ENGINE_UNREACHABLE
  */
 export async function engineFolders(engine: Engine): Promise<readonly string[]> {
-  const info = asObject(parseJson((await engine.get('/info')).body))
+  const info = asObject(await engine.docker(undefined, 'newest').info().catch(unlessRefused))
   return foldersOf(info, await readFile(CONTAINERD_CONFIG, 'utf8').catch(() => ''))
 }
 

@@ -1,4 +1,5 @@
-// Sends requests to the local Docker Engine, in API versions that it supports.
+// The API server's connection to a Docker Engine, in API versions that it supports. swarmd's own questions go through dockerode (`docker`).
+// The other methods are for a client's request, whose status, headers and bytes pass through.
 
 import { once } from 'node:events'
 import {
@@ -10,8 +11,11 @@ import {
 } from 'node:http'
 import { connect } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
+import type Docker from 'dockerode'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { type HttpAnswer, readAnswer, responseTo } from '../../lib/http-exchange.ts'
+import { dockerOver, type EngineRequest, unlessRefused } from '../../worker/docker/docker-over.ts'
 import { OLDEST_MINOR, PEER_MINOR, parseMinor, parseTarget } from './api-version.ts'
 
 export type EngineAddress =
@@ -30,11 +34,7 @@ export interface EngineLimits {
 }
 
 /** The engine's whole response. */
-export interface EngineAnswer {
-  readonly status: number
-  readonly body: string
-  readonly headers: IncomingMessage['headers']
-}
+export type EngineAnswer = HttpAnswer
 
 const UNKNOWN_ENGINE: EngineLimits = {
   oldestMinor: OLDEST_MINOR,
@@ -43,6 +43,8 @@ const UNKNOWN_ENGINE: EngineLimits = {
   builderVersion: '',
 }
 
+/** The API version of Docker 20.10, the oldest supported engine. */
+const OWN_MINOR = 41
 const LIMITS_AGE_MS = 10_000
 /** Size of a socket's buffer. Whole files pass through these sockets, and Node's default of 16 KiB would lead to many small writes. */
 const SOCKET: object = { highWaterMark: 256 * 1024 }
@@ -64,6 +66,19 @@ export class Engine {
     const address = this.#address
     if (address.kind === 'dialed') return address.name
     return address.kind === 'unix' ? `unix://${address.path}` : `tcp://${address.host}:${address.port}`
+  }
+
+  /**
+   * Its methods throw the CodedErrors ENGINE_ERROR and ENGINE_UNREACHABLE (NODE_UNREACHABLE for another node).
+   * @param signal ends its requests; without it, an engine that hangs blocks the caller for ever
+   * @param minor the API version; `newest` spares the question which versions the engine supports
+   */
+  docker(signal?: AbortSignal, minor: number | 'newest' = OWN_MINOR): Docker {
+    const send = async ({ method, path, headers, body }: EngineRequest): Promise<IncomingMessage> => {
+      const versioned = minor === 'newest' ? path : await this.versionedPath(minor, path)
+      return this.#respond({ method, path: versioned, headers, signal }, body)
+    }
+    return dockerOver({ send, broken: (cause) => this.unreachable(cause), maxBytes: MAX_JSON_BYTES })
   }
 
   request(options: RequestOptions): ClientRequest {
@@ -127,7 +142,7 @@ export class Engine {
    * @throws {CodedError} ENGINE_UNREACHABLE
    */
   get(path: string, method = 'GET', signal?: AbortSignal, more: OutgoingHttpHeaders = {}): Promise<EngineAnswer> {
-    return this.#answer({ method, path, headers: { ...more, host: 'docker' }, ...(signal && { signal }) }, '')
+    return this.#answer({ method, path, headers: more, signal })
   }
 
   /**
@@ -135,39 +150,20 @@ export class Engine {
    * @throws {CodedError} ENGINE_UNREACHABLE
    */
   post(path: string, body: unknown, more: OutgoingHttpHeaders = {}): Promise<EngineAnswer> {
-    const text = JSON.stringify(body)
-    const headers = {
-      ...more,
-      host: 'docker',
-      'content-type': 'application/json',
-      'content-length': String(Buffer.byteLength(text)),
-    }
-    return this.#answer({ method: 'POST', path, headers }, text)
+    const headers = { ...more, 'content-type': 'application/json' }
+    return this.#answer({ method: 'POST', path, headers }, JSON.stringify(body))
   }
 
-  #answer(options: RequestOptions, body: string): Promise<EngineAnswer> {
-    return new Promise((resolve, reject) => {
-      const failed = (error: unknown) => reject(this.unreachable(error))
-      const outgoing = this.request(options)
-      outgoing.on('error', failed)
-      outgoing.on('response', (incoming) => {
-        const chunks: Buffer[] = []
-        let size = 0
-        incoming.on('data', (chunk: Buffer) => {
-          size += chunk.length
-          if (size > MAX_JSON_BYTES) incoming.destroy(new Error("the engine's response is too large"))
-          else chunks.push(chunk)
-        })
-        incoming.on('error', failed)
-        incoming.on('end', () =>
-          resolve({
-            status: incoming.statusCode ?? 0,
-            body: Buffer.concat(chunks).toString('utf8'),
-            headers: incoming.headers,
-          }),
-        )
-      })
-      outgoing.end(body)
+  async #answer(options: RequestOptions, body?: string): Promise<EngineAnswer> {
+    return readAnswer(await this.#respond(options, body), MAX_JSON_BYTES).catch((error: unknown) => {
+      throw this.unreachable(error)
+    })
+  }
+
+  #respond(options: RequestOptions, body: string | undefined): Promise<IncomingMessage> {
+    const outgoing = this.#open({ ...options, headers: { ...options.headers, host: 'docker' } })
+    return responseTo(outgoing, body).catch((error: unknown) => {
+      throw this.unreachable(error)
     })
   }
 
@@ -198,17 +194,13 @@ export class Engine {
 
   async #readLimits(nowMs: number): Promise<EngineLimits> {
     try {
-      const [ping, version] = await Promise.all([this.get('/_ping'), this.get('/version')])
-      const parsed: unknown = JSON.parse(version.body)
-      const fields =
-        typeof parsed === 'object' && parsed !== null
-          ? new Map<string, unknown>(Object.entries(parsed))
-          : new Map<string, unknown>()
+      const asked = this.docker(undefined, 'newest').version().catch(unlessRefused)
+      const [ping, version] = await Promise.all([this.get('/_ping'), asked])
       const builder = ping.headers['builder-version']
       const value: EngineLimits = {
-        oldestMinor: parseMinor(fields.get('MinAPIVersion')) ?? OLDEST_MINOR,
-        newestMinor: parseMinor(fields.get('ApiVersion')) ?? PEER_MINOR,
-        version: String(fields.get('Version') ?? ''),
+        oldestMinor: parseMinor(version?.MinAPIVersion) ?? OLDEST_MINOR,
+        newestMinor: parseMinor(version?.ApiVersion) ?? PEER_MINOR,
+        version: String(version?.Version ?? ''),
         builderVersion: typeof builder === 'string' ? builder : '',
       }
       this.#limits = { value, readMs: nowMs }

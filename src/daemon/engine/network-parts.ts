@@ -3,9 +3,10 @@
 
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID } from '../../overlay/records/driver-options.ts'
+import { unlessRefused } from '../../worker/docker/docker-over.ts'
 import { clusterNameOf } from '../../worker/docker/part-names.ts'
 import type { Engine } from './engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from './engine-json.ts'
 
 export interface NetworkPart {
   /** the engine's id of the part: 64 hexadecimal digits, never reused */
@@ -87,15 +88,15 @@ export class NetworkParts {
 
   /** Removes a part from the engine, which refuses while a running container uses it. */
   async remove({ engineId }: NetworkPart): Promise<void> {
-    await this.#engine.get(await this.#engine.versionedPath(41, `/networks/${engineId}`), 'DELETE')
+    await this.#engine.docker().getNetwork(engineId).remove().catch(unlessRefused)
   }
 
   /** undefined if the engine answers with an error */
   async #read(): Promise<readonly NetworkPart[] | undefined> {
-    const answer = await this.#engine.get(await this.#engine.versionedPath(41, '/networks'))
-    if (answer.status !== 200) return undefined
+    const listed = await this.#engine.docker().listNetworks().catch(unlessRefused)
+    if (!listed) return undefined
     if (this.#known.size > KNOWN_MAX) this.#known.clear()
-    const networks = asList(parseJson(answer.body)).map(asObject)
+    const networks = asList(listed).map(asObject)
     for (const network of networks) this.#known.set(asText(network.Id), networkPartOf(network))
     return networks.flatMap((network) => networkPartOf(network) ?? [])
   }

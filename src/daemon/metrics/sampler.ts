@@ -36,7 +36,7 @@ export class Sampler {
   async take(counted: boolean): Promise<Sample> {
     const { facts, engine, dataPlane, dataRoot, clock } = this.#options
     const [engineAnswer, dataPlaneAnswer, disk] = await Promise.all([
-      this.#within(async () => versionOf((await engine.get('/version')).body)),
+      this.#within(async () => ({ version: (await engine.docker(undefined, 'newest').version()).Version ?? '' })),
       this.#within((signal) => dataPlane(counted, signal)),
       this.#within(() => statfs(dataRoot)),
       counted && this.#options.refreshUsage?.(),
@@ -70,9 +70,4 @@ export class Sampler {
     answered.abort()
     return first
   }
-}
-
-function versionOf(body: string): { readonly version: string } {
-  const { Version = '' } = JSON.parse(body) as { readonly Version?: string }
-  return { version: Version }
 }

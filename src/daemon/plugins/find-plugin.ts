@@ -89,9 +89,10 @@ function pathsOf(folder: string, name: string, end: string): readonly string[] {
 export async function managedPlugins(engine: Engine, clock: Clock): Promise<readonly JsonObject[]> {
   const over = new AbortController()
   const late = sleep(clock, ENGINE_WAIT_MS, over.signal).then(() => undefined)
-  const answer = await Promise.race([engine.get('/plugins', 'GET', over.signal).catch(() => undefined), late])
+  const listing = engine.docker(over.signal, 'newest').listPlugins()
+  const plugins = await Promise.race([listing.catch(() => undefined), late])
   over.abort()
-  return asList(parseJson(answer?.body ?? '')).map(asObject)
+  return asList(plugins).map(asObject)
 }
 
 function managedPlugin(

@@ -1,7 +1,8 @@
 // The two places in which a request finds a network: the manager's state and this node's engine. Either may be missing.
 
 import { errorCode } from '../../../lib/errors.ts'
-import { asObject, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
+import { asObject, type JsonObject } from '../../engine/engine-json.ts'
 import { unlessAbsent } from '../engine/absent-engine.ts'
 import type { Call } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
@@ -33,7 +34,7 @@ export async function managersAnswer<T>(call: Call, ask: () => Promise<T>): Prom
 }
 
 export async function localNetwork(server: ServerContext, call: Call, term: string): Promise<JsonObject | undefined> {
-  const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
-  const answer = await managersAnswer(call, () => server.engine.get(path))
-  return answer?.status === 200 ? asObject(parseJson(answer.body)) : undefined
+  const network = server.engine.docker().getNetwork(encodeURIComponent(term))
+  const found = await managersAnswer(call, () => network.inspect().catch(unlessRefused))
+  return found && asObject(found)
 }

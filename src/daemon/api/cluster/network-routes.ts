@@ -18,6 +18,7 @@ import {
 import { encodeNetwork, encodeNetworkSummary } from '../../../manager/render/render.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../overlay/records/driver-options.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import { networkPartOf } from '../../engine/network-parts.ts'
 import type { NetworkAccess } from '../access/network-access.ts'
@@ -112,10 +113,12 @@ function merged(network: Network, local: JsonObject | undefined): string {
  * the cluster's ids and drivers.
  */
 async function partsHere(server: Server, filters: Filters): Promise<readonly JsonObject[]> {
-  const query = encodeURIComponent(JSON.stringify({ label: [NETWORK_ID_KEY] }))
-  const answer = await server.engine.get(`${await server.engine.versionedPath(41, '/networks')}?filters=${query}`)
+  const listed = await server.engine
+    .docker()
+    .listNetworks({ filters: { label: [NETWORK_ID_KEY] } })
+    .catch(unlessRefused)
   const has = (name: string, text: string) => filters.get(name)?.some((value) => text.includes(value)) ?? true
-  return asList(parseJson(answer.body)).flatMap((each) => {
+  return asList(listed).flatMap((each) => {
     const local = asObject(each)
     const part = networkPartOf(local)
     const isAsked =

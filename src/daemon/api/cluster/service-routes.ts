@@ -23,6 +23,7 @@ import {
   encodeTask,
 } from '../../../manager/render/render.ts'
 import { find, findOptional } from '../../../manager/store/lookup.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { failedLookUp } from '../engine/failed-look-ups.ts'
@@ -94,8 +95,7 @@ async function explainNetwork(server: Server, call: Call, error: unknown): Promi
   const isMissing = error instanceof CodedError && error.code === 'NO_SUCH_OBJECT' && error.details.kind === 'network'
   if (isMissing && call.rights.role === 'admin') {
     const name = String(error.details.input)
-    const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(name)}`)
-    if ((await server.engine.get(path)).status === 200) {
+    if (await server.engine.docker().getNetwork(encodeURIComponent(name)).inspect().catch(unlessRefused)) {
       throw new CodedError(
         'FORBIDDEN',
         `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,

@@ -7,8 +7,9 @@ import { forgetVolume } from '../../../manager/control/volumes/volume-upkeep.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { removalObstacle, unlistedObstacle } from '../../../manager/volumes/stack-data.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'
+import { isEngineError, unlessRefused } from '../../../worker/docker/docker-over.ts'
 import { Engine } from '../../engine/engine.ts'
-import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText } from '../../engine/engine-json.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import type { VolumeAccess } from '../access/volume-access.ts'
 import { type Call, sendJson } from '../http/call.ts'
@@ -18,8 +19,6 @@ import type { ServerContext } from '../server-context.ts'
 import { upkeepOf } from './volume-routes.ts'
 
 type Server = ServerContext<StreamAccess & VolumeAccess>
-
-const API = '/v1.41'
 
 /**
  * The result for one volume on one node. `Error` says why the volume was not removed. If the node's volumes could not be listed, `Name` is
@@ -78,9 +77,9 @@ async function removeOn(server: Server, view: StoreView, node: Node, stack: stri
       { kind: 'dialed', name: `node ${Node}`, dial: () => server.cluster.dialNode(node.id) },
       server.clock,
     )
-    const filters = encodeURIComponent(JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] }))
-    const listed = await engine.get(`${API}/volumes?filters=${filters}`)
-    const names = asList(asObject(parseJson(listed.body)).Volumes).map((volume) => asText(asObject(volume).Name))
+    const docker = engine.docker()
+    const listed = await docker.listVolumes({ filters: { label: [`${STACK_LABEL}=${stack}`] } }).catch(unlessRefused)
+    const names = asList(listed?.Volumes).map((volume) => asText(asObject(volume).Name))
     const removed: RemovedVolume[] = []
     for (const Name of names) {
       const obstacle = removalObstacle(view, stack, node.id, Name)
@@ -88,9 +87,13 @@ async function removeOn(server: Server, view: StoreView, node: Node, stack: stri
         removed.push({ Node, Name, Error: obstacle })
         continue
       }
-      const answer = await engine.get(`${API}/volumes/${encodeURIComponent(Name)}`, 'DELETE')
-      const problem = answer.status < 300 ? '' : asText(asObject(parseJson(answer.body)).message)
-      removed.push({ Node, Name, ...(problem === '' ? {} : { Error: problem }) })
+      try {
+        await docker.getVolume(encodeURIComponent(Name)).remove()
+        removed.push({ Node, Name })
+      } catch (error) {
+        if (!isEngineError(error)) throw error
+        removed.push({ Node, Name, Error: errorMessage(error) })
+      }
     }
     return removed
   } catch (error) {

@@ -9,9 +9,10 @@ import { showUnlockKey } from '../../../manager/ca/unlock-key.ts'
 import { requireCluster, updateCluster } from '../../../manager/control/cluster/cluster.ts'
 import { encodeSwarm } from '../../../manager/render/render.ts'
 import { validateSwarmSpec } from '../../../manager/specs/swarm-spec.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import { remoteAddress } from '../../addresses.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { asObject, asText } from '../../engine/engine-json.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
 import type { MembershipAccess } from '../access/membership-access.ts'
 import {
@@ -117,8 +118,8 @@ export function snapshotIndex(text: string): number {
  * @throws {CodedError} ENGINE_IN_SWARM_MODE
  */
 export async function refuseEnginesSwarm(engine: Engine, signal?: AbortSignal): Promise<void> {
-  const { body } = await engine.get('/info', 'GET', signal)
-  const problem = enginesSwarmProblem(engine, asObject(parseJson(body)))
+  const info: unknown = await engine.docker(signal, 'newest').info().catch(unlessRefused)
+  const problem = enginesSwarmProblem(engine, asObject(info))
   if (problem !== undefined) throw new CodedError('ENGINE_IN_SWARM_MODE', problem)
 }
 

@@ -3,8 +3,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
 import { parseTime } from '../../../lib/clock.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
 export interface EngineImage extends ImageContent {
   readonly id: string
@@ -18,10 +19,10 @@ const MANIFESTS_MINOR = 48
 
 /** undefined if the engine has no such image */
 export async function engineImage(engine: Engine, reference: string): Promise<EngineImage | undefined> {
-  const path = `/images/${encodeURIComponent(reference)}/json?manifests=1`
-  const answer = await engine.get(await engine.versionedPath(MANIFESTS_MINOR, path))
-  if (answer.status !== 200) return undefined
-  const inspected = asObject(parseJson(answer.body))
+  const image = engine.docker(undefined, MANIFESTS_MINOR).getImage(encodeURIComponent(reference))
+  const found = await image.inspect({ manifests: true }).catch(unlessRefused)
+  if (!found) return undefined
+  const inspected = asObject(found)
   const { Id, RepoTags, Architecture, Manifests } = inspected
   const isOwn = ({ ImageData }: JsonObject): boolean =>
     asObject(asObject(ImageData).Platform).architecture === Architecture
@@ -40,6 +41,6 @@ export function isSameImage(found: EngineImage, wanted: ImageContent, id: string
 }
 
 export async function hasContainerdStore(engine: Engine): Promise<boolean> {
-  const { DriverStatus } = asObject(parseJson((await engine.get(await engine.versionedPath(41, '/info'))).body))
+  const { DriverStatus } = asObject(await engine.docker().info().catch(unlessRefused))
   return asList(DriverStatus).some((entry) => asText(asList(entry)[1]).startsWith('io.containerd.snapshotter'))
 }

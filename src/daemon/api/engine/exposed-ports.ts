@@ -1,8 +1,9 @@
 // Adds exposed ports to containers on cluster networks. The engine lists ports only for its bridge networks. But clients such as
 // Prometheus' docker_sd_configs create one target for each listed port, and assume port 80 if a container has none.
 
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
 const TASK_LABEL = 'com.docker.swarm.task.id'
 /** Maximum number of images and containers in the cache. */
@@ -41,14 +42,16 @@ export class ExposedPorts {
    */
   async #of(container: JsonObject): Promise<readonly string[]> {
     const isTask = asObject(container.Labels)[TASK_LABEL] !== undefined
-    const path = isTask ? `/images/${asText(container.ImageID)}/json` : `/containers/${asText(container.Id)}/json`
-    const known = this.#known.get(path)
+    const id = asText(isTask ? container.ImageID : container.Id)
+    const known = this.#known.get(id)
     if (known !== undefined) return known
-    const answer = await this.#engine.get(await this.#engine.versionedPath(41, path))
-    if (answer.status !== 200) return [] // removed in the meantime
-    const keys = exposedBy(asObject(parseJson(answer.body)))
+    const docker = this.#engine.docker()
+    const asked = isTask ? docker.getImage(id).inspect() : docker.getContainer(id).inspect()
+    const inspected = await asked.catch(unlessRefused)
+    if (!inspected) return [] // removed in the meantime
+    const keys = exposedBy(asObject(inspected))
     if (this.#known.size >= KNOWN_MAX) this.#known.clear()
-    this.#known.set(path, keys)
+    this.#known.set(id, keys)
     return keys
   }
 }

@@ -5,6 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
 import { printable } from '../../../lib/escape-units.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type Call, sendText } from '../http/call.ts'
@@ -53,9 +54,8 @@ export class FailedLookUps {
   }
 
   async #hasOnlyLocal(image: string, signal: AbortSignal): Promise<boolean> {
-    const path = await this.#engine.versionedPath(41, `/images/${encodeURI(image)}/json`)
-    const { status, body } = await this.#engine.get(path, 'GET', signal)
-    return status === 200 && isOnlyLocal({ RepoDigests: asList(asObject(parseJson(body)).RepoDigests).map(asText) })
+    const found = await this.#engine.docker(signal).getImage(encodeURI(image)).inspect().catch(unlessRefused)
+    return found !== undefined && isOnlyLocal({ RepoDigests: asList(found.RepoDigests).map(asText) })
   }
 }
 

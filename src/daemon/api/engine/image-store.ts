@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { CodedError } from '../../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import { responseTo } from '../../../lib/http-exchange.ts'
+import { isEngineError, unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type EngineImage, engineImage, hasContainerdStore } from './engine-image.ts'
@@ -23,7 +25,7 @@ const MAX_ANSWER_BYTES = 1024 * 1024
 export async function* completeImages(engine: Engine, prefix = ''): AsyncIterable<EngineImage> {
   // containerd's store also loads an image whose layers it lacks, so it must be able to say afterwards whether one is complete.
   const needsProof = await hasContainerdStore(engine)
-  const images = asList(parseJson((await engine.get(await engine.versionedPath(41, '/images/json'))).body))
+  const images = asList(await engine.docker().listImages().catch(unlessRefused))
     .map(asObject)
     .filter(({ RepoTags }) => prefix === '' || asList(RepoTags).some((name) => asText(name).startsWith(prefix)))
   for (const { Id } of images.slice(0, IMAGES_LOOKED_AT)) {
@@ -53,8 +55,7 @@ export async function saveImage(engine: Engine, name: string): Promise<Readable>
     path: await engine.versionedPath(41, `/images/${encodeURIComponent(name)}/get`),
     headers: { host: 'docker' },
   })
-  outgoing.end()
-  const [incoming] = (await once(outgoing, 'response')) as [IncomingMessage]
+  const incoming = await responseTo(outgoing)
   if (incoming.statusCode === 200) return incoming
   throw new CodedError('UNKNOWN', `the engine could not export the image: ${await textOf(incoming)}`)
 }
@@ -102,13 +103,13 @@ async function loadedNames(incoming: IncomingMessage): Promise<readonly string[]
 export async function tagImage(engine: Engine, id: string, name: string): Promise<void> {
   const at = name.lastIndexOf(':')
   const hasTag = at > name.lastIndexOf('/')
-  const query = new URLSearchParams({
-    repo: hasTag ? name.slice(0, at) : name,
-    tag: hasTag ? name.slice(at + 1) : 'latest',
-  })
-  const path = await engine.versionedPath(41, `/images/${encodeURIComponent(id)}/tag?${query.toString()}`)
-  const { status, body } = await engine.get(path, 'POST')
-  if (status >= 300) throw new CodedError('UNKNOWN', `the node's engine could not tag the image: ${body.trim()}`)
+  const to = hasTag ? { repo: name.slice(0, at), tag: name.slice(at + 1) } : { repo: name, tag: 'latest' }
+  try {
+    await engine.docker().getImage(encodeURIComponent(id)).tag(to)
+  } catch (error) {
+    if (!isEngineError(error)) throw error
+    throw new CodedError('UNKNOWN', `the node's engine could not tag the image: ${errorMessage(error)}`)
+  }
 }
 
 async function textOf(incoming: IncomingMessage): Promise<string> {

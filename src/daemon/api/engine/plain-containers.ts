@@ -9,6 +9,7 @@ import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'
 import { asSpares, NAME_SERVER_LABEL } from '../../../overlay/records/driver-options.ts'
 import type { Attached } from '../../../worker/attachments.ts'
 import { START_MS } from '../../../worker/docker/attachments-in-use.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import { clusterNameOf } from '../../../worker/docker/part-names.ts'
 import type { EndpointSettings } from '../../../worker/docker/task-networks.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'
@@ -129,7 +130,7 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
       if (network === first || answer.status !== 201) continue
       const connected = await connectTo(server, network, { Container: id, EndpointConfig: value })
       if (connected.status === 200) continue
-      await server.engine.get(await server.engine.versionedPath(41, `/containers/${id}?force=true&v=true`), 'DELETE')
+      await server.engine.docker().getContainer(id).remove({ force: true, v: true }).catch(unlessRefused)
       return passOn(call, connected)
     }
     return passOn(call, answer)
@@ -399,15 +400,13 @@ function passOn(call: Call, { status, body }: EngineAnswer): boolean {
 }
 
 async function localNetwork(server: Server, term: string): Promise<JsonObject | undefined> {
-  const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
-  const answer = await server.engine.get(path)
-  return answer.status === 200 ? asObject(parseJson(answer.body)) : undefined
+  const found = await server.engine.docker().getNetwork(encodeURIComponent(term)).inspect().catch(unlessRefused)
+  return found && asObject(found)
 }
 
 async function inspectContainer(server: Server, term: string): Promise<JsonObject | undefined> {
-  const path = await server.engine.versionedPath(41, `/containers/${encodeURIComponent(term)}/json`)
-  const answer = await server.engine.get(path)
-  return answer.status === 200 ? asObject(parseJson(answer.body)) : undefined
+  const found = await server.engine.docker().getContainer(encodeURIComponent(term)).inspect().catch(unlessRefused)
+  return found && asObject(found)
 }
 
 function noSuchNetwork(term: string): CodedError {

@@ -4,7 +4,8 @@
 import { readFile } from 'node:fs/promises'
 import { nameServersOf } from '../../../overlay/dns/host-name-servers.ts'
 import { engineNameServers } from '../../../overlay/engine-settings.ts'
-import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
+import { asObject, asText } from '../../engine/engine-json.ts'
 import type { ServerContext } from '../server-context.ts'
 
 /** The second file has the servers behind systemd-resolved's stub. */
@@ -24,7 +25,7 @@ export class SpareNameServers {
   async current(): Promise<readonly string[]> {
     const { engine, clock } = this.#server
     if (this.#known && clock.nowMs() - this.#known.readMs < FRESH_MS) return this.#known.servers
-    const info = asObject(parseJson((await engine.get(await engine.versionedPath(41, '/info'))).body))
+    const info = asObject(await engine.docker().info().catch(unlessRefused))
     const files = RESOLVER_FILES.map((path) => readFile(path, 'utf8').then(nameServersOf, () => []))
     const lists = await Promise.all([engineNameServers(asText(info.DockerRootDir)), ...files])
     const servers = lists.map((list) => list.filter(isRemote)).find((list) => list.length > 0) ?? []

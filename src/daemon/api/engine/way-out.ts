@@ -3,8 +3,9 @@
 
 import type { Network } from '../../../api/objects.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
+import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'
-import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 import { networkPartOf } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import type { ServerContext } from '../server-context.ts'
@@ -46,10 +47,11 @@ export class WaysOut {
   }
 
   async #change(attachments: AttachmentAccess, id: string, joined?: Network): Promise<EngineAnswer | undefined> {
-    const container = asObject(await this.#read(`/containers/${id}/json`))
+    const docker = this.#server.engine.docker()
+    const container = asObject(await docker.getContainer(id).inspect().catch(unlessRefused))
     if (asObject(asObject(container.Config).Labels)[TASK_ID_LABEL] !== undefined) return undefined
     const names = Object.keys(asObject(asObject(container.NetworkSettings).Networks))
-    const networks = asList(await this.#read('/networks'))
+    const networks = asList(await docker.listNetworks().catch(unlessRefused))
       .map(asObject)
       .filter(({ Name }) => names.includes(asText(Name)))
       .map((network) => ({ name: asText(network.Name), role: this.#roleOf(network, joined) }))
@@ -84,11 +86,6 @@ export class WaysOut {
         : this.#server.cluster.records()?.networks.get(part.clusterId)?.internal
     if (isInternal === undefined) return 'unknown'
     return isInternal ? 'closed' : 'open overlay'
-  }
-
-  async #read(path: string): Promise<unknown> {
-    const { engine } = this.#server
-    return parseJson((await engine.get(await engine.versionedPath(41, path))).body)
   }
 
   async #post(path: string, body: JsonObject): Promise<EngineAnswer | undefined> {
