@@ -118,7 +118,7 @@ export interface Executor {
    */
   remove(container: ObservedContainer, signal: AbortSignal): Promise<void>
   /**
-   * The container's log as frames with timestamps (docker/multiplexed.ts). Output of a terminal becomes stdout frames.
+   * The container's log as frames with timestamps (api/logs/log-frames.ts). Output of a terminal becomes stdout frames.
    */
   logs(container: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** The ways into the container of a proxy's task. */

@@ -2,10 +2,10 @@
 
 import type { HookPhase } from '../../src/api/hooks/task-hooks.ts'
 import type { NextImage } from '../../src/api/images/next-image.ts'
+import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
 import type { Clock } from '../../src/lib/clock.ts'
-import { asMultiplexed } from '../../src/worker/docker/multiplexed.ts'
 import {
   type ContainerWatcher,
   type Executor,
@@ -148,7 +148,8 @@ export class SimulatedExecutor implements Executor {
     const log = this.#engine.logOf(container.containerId)
     const shown = options.tail === undefined ? log : log.slice(log.length - Math.min(options.tail, log.length))
     if (options.stdout)
-      for (const { line, time } of shown) yield asMultiplexed(new TextEncoder().encode(`${time} ${line}\n`))
+      for (const { line, time } of shown)
+        yield encodeFrame(STREAM.stdout, new TextEncoder().encode(`${time} ${line}\n`))
     if (options.follow) await this.#engine.ended(container.containerId, signal)
   }
 

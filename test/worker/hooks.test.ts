@@ -1,13 +1,13 @@
 // When a worker runs the hooks of a task, on the simulated engine.
 
 import t from 'tap'
+import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import { HookOutput } from '../../src/worker/docker/hook-output.ts'
-import { asMultiplexed } from '../../src/worker/docker/multiplexed.ts'
 import { SimulatedNetwork } from '../sim/network.ts'
 import { SimulatedEngine } from '../sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../sim/simulated-executor.ts'
@@ -181,7 +181,9 @@ t.test('a step is a writer of its volumes, also after a restart', async (t) => {
 t.test('the last output has no part of a secret, wherever frames and the limit cut it', async (t) => {
   const secret = 'zäq'.repeat(300)
   const frames = Buffer.concat(
-    ['a'.repeat(700), secret.slice(0, 9), `${secret.slice(9)}\nend\n`].map((text) => asMultiplexed(Buffer.from(text))),
+    ['a'.repeat(700), secret.slice(0, 9), `${secret.slice(9)}\nend\n`].map((text) =>
+      encodeFrame(STREAM.stdout, Buffer.from(text)),
+    ),
   )
   for (const size of [1, 7, 4096]) {
     const output = new HookOutput([`first line\n${secret}\n`])

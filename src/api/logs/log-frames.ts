@@ -31,6 +31,10 @@ export function encodeFrame(stream: number, payload: Uint8Array): Buffer {
 export class FrameReader {
   #rest: Buffer = Buffer.alloc(0)
 
+  get isWithinFrame(): boolean {
+    return this.#rest.length > 0
+  }
+
   /** @returns the frames that are complete; undefined if the bytes are not a multiplexed log stream */
   push(chunk: Uint8Array): readonly Frame[] | undefined {
     let bytes: Buffer = this.#rest.length === 0 ? Buffer.from(chunk) : Buffer.concat([this.#rest, chunk])

@@ -1,30 +1,26 @@
 // Decodes Docker's multiplexed streams, which carry stdout and stderr of a container on one connection.
 
+import { FrameReader, STREAM } from '../../api/logs/log-frames.ts'
 import { CliError } from '../line/cli-error.ts'
 
-const HEADER_BYTES = 8
-export const STDERR = 2
+export const STDERR: number = STREAM.stderr
 
 /**
  * Yields the content of each frame: a line of a log, or one write of the container. `stream` is STDERR if the container
  * wrote to stderr.
- * @throws {CliError} if the stream contains an error of the daemon, or ends within a frame
+ * @throws {CliError} if the stream contains an error of the daemon, is malformed, or ends within a frame
  */
 export async function* frames(
   body: AsyncIterable<unknown>,
 ): AsyncGenerator<{ readonly stream: number; readonly line: Buffer }> {
-  let buffer: Buffer = Buffer.alloc(0)
+  const reader = new FrameReader()
   for await (const chunk of body) {
-    buffer = buffer.length === 0 ? (chunk as Buffer) : Buffer.concat([buffer, chunk as Buffer])
-    while (buffer.length >= HEADER_BYTES) {
-      const end = HEADER_BYTES + buffer.readUInt32BE(4)
-      if (buffer.length < end) break
-      const stream = buffer[0]!
-      const line = buffer.subarray(HEADER_BYTES, end)
-      buffer = buffer.subarray(end)
-      if (stream > STDERR) throw new CliError(line.toString())
-      yield { stream, line }
+    const portion = reader.push(chunk as Buffer)
+    if (!portion) throw new CliError('the output of the daemon is malformed')
+    for (const { stream, payload } of portion) {
+      if (stream > STDERR) throw new CliError(payload.toString())
+      yield { stream, line: payload }
     }
   }
-  if (buffer.length > 0) throw new CliError('the output is incomplete: the connection to the daemon was lost')
+  if (reader.isWithinFrame) throw new CliError('the output is incomplete: the connection to the daemon was lost')
 }

@@ -13,7 +13,7 @@ const BODY = '{"Tty":false}'
 const END_OF_HEAD = '\r\n\r\n'
 
 /**
- * The output as frames (see multiplexed.ts). It ends with the command, when the connection breaks, or when `signal` aborts.
+ * The output as frames (see log-frames.ts). It ends with the command, when the connection breaks, or when `signal` aborts.
  * @throws {CodedError} ENGINE_ERROR if the engine refuses the start; ENGINE_UNAVAILABLE
  */
 export async function* execOutput(

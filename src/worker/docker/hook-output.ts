@@ -1,8 +1,8 @@
 // Keeps the end of what a hook prints, for the task's error. Secrets are taken out first, so that no cut leaves a part of one.
 
 import { StringDecoder } from 'node:string_decoder'
+import { framesOf } from '../../api/logs/log-frames.ts'
 import { SecretMask } from '../../lib/secret-mask.ts'
-import { payloadsOf } from './multiplexed.ts'
 
 const SHOWN_CHARACTERS = 500
 
@@ -17,9 +17,8 @@ export class HookOutput {
   async read(frames: AsyncIterable<Uint8Array>): Promise<void> {
     const decoder = new StringDecoder()
     const kept = SHOWN_CHARACTERS + this.#mask.longest
-    for await (const payload of payloadsOf(frames)) {
-      const whole = this.#text + decoder.write(payload)
-      this.#text = this.#mask.apply(whole).slice(-kept)
+    for await (const portion of framesOf(frames)) {
+      for (const { payload } of portion) this.#text = this.#mask.apply(this.#text + decoder.write(payload)).slice(-kept)
     }
   }
 
