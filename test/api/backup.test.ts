@@ -10,7 +10,7 @@ import { NEWEST_FORMAT } from '../../src/api/kinds/kinds.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { errorCode } from '../../src/lib/errors.ts'
-import { tarOf } from '../../src/lib/tar.ts'
+import { tarOf } from '../../src/lib/write-tar.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { aCluster, aNode, aService, UNSTORED } from '../support/objects.ts'
 

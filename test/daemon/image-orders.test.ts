@@ -10,7 +10,7 @@ import type { ImageOrder } from '../../src/api/images/orders.ts'
 import { Engine } from '../../src/daemon/engine/engine.ts'
 import { imageOrders } from '../../src/daemon/image-orders.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
-import { tarOf } from '../../src/lib/tar.ts'
+import { tarOf } from '../../src/lib/write-tar.ts'
 
 const files = Array.from({ length: 200 }, (_, at) => ({ name: `file-${at}`, data: Buffer.alloc(2_000) }))
 /** Without its end, so that only the abort ends an order. */

@@ -8,8 +8,8 @@ import { createGzip, gunzip } from 'node:zlib'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { readTar, type TarEntry } from '../../lib/read-tar.ts'
-import { type TarFile, tarParts } from '../../lib/tar.ts'
 import { VERSION } from '../../lib/version.ts'
+import { type StreamedFile, tarStream } from '../../lib/write-tar.ts'
 import { formatFor, KINDS, OBJECT_KINDS } from '../kinds/kinds.ts'
 import type { ObjectKind, StoreObject } from '../objects.ts'
 import { type BackupManifest, type BackupPart, damagedBackup, parseManifest } from './manifest.ts'
@@ -41,7 +41,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
   if (!cluster) throw new CodedError('NO_CLUSTER', 'this manager has not caught up with the cluster yet')
   const wallMs = clock.wallMs()
   const parts: BackupPart[] = []
-  const files: TarFile[] = []
+  const files: StreamedFile[] = []
   let sizeBytes = 0
   for (const kind of KINDS_IN_ORDER) {
     const { format, backup } = KINDS[kind]
@@ -60,7 +60,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
       await sleep(clock, 0)
     }
     const size = chunks.reduce((sum, { length }) => sum + length, 0)
-    files.push({ name: backup.file, data: chunks })
+    files.push({ name: backup.file, sizeBytes: size, data: chunks })
     parts.push({ name: backup.file, count: ofKind.length, sizeBytes: size, sha256: hash.digest('hex') })
   }
   const manifest: BackupManifest = {
@@ -74,7 +74,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
   }
   const first = { name: MANIFEST, data: Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`) }
   const packed: Buffer[] = []
-  await pipeline(tarParts([first, ...files], wallMs), createGzip(), async (compressed: AsyncIterable<Buffer>) => {
+  await pipeline(tarStream([first, ...files], wallMs), createGzip(), async (compressed: AsyncIterable<Buffer>) => {
     for await (const chunk of compressed) packed.push(chunk)
   })
   return Buffer.concat(packed)

@@ -9,7 +9,7 @@ import type { AccessJson, AccessRequestJson, GrantedAccessJson } from '../../api
 import { syncFolder, syncOutput } from '../../lib/durable-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { suggestions } from '../../lib/suggest.ts'
-import { tarOf } from '../../lib/tar.ts'
+import { tarOf } from '../../lib/write-tar.ts'
 import { createKey, createRequest } from '../../lib/x509.ts'
 import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'

@@ -9,7 +9,7 @@ import { createGzip } from 'node:zlib'
 import { UPLOAD_HEAD, type UploadHead } from '../../api/images/json.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { type StreamedEntry, tarEntries } from '../../lib/read-tar.ts'
-import { streamedFile, tarParts } from '../../lib/tar.ts'
+import { type StreamedFile, type TarFile, tarStream } from '../../lib/write-tar.ts'
 import { CliError } from '../line/cli-error.ts'
 
 export interface SavedImage {
@@ -51,19 +51,17 @@ export async function readSavedImage(file: string, diffIds: readonly string[]): 
 
 /** @param common how many layers, counted from the lowest, are left out */
 export function uploadArchive({ file, head, paths }: SavedImage, common: number): Readable {
-  async function* archive(): AsyncIterable<Uint8Array> {
-    const first = Buffer.from(JSON.stringify(head))
-    yield* streamedFile(UPLOAD_HEAD, first.length, [first])
+  async function* files(): AsyncIterable<StreamedFile | TarFile> {
+    yield { name: UPLOAD_HEAD, data: Buffer.from(JSON.stringify(head)) }
     const needed = new Set(head.Layers.slice(common).map(({ Digest }) => Digest))
     for await (const { header, body } of entriesOf(file)) {
       const layer = head.Layers[paths.indexOf(header.name)]
-      if (layer && needed.delete(layer.Digest)) yield* streamedFile(layer.Digest, layer.Size, body)
+      if (layer && needed.delete(layer.Digest)) yield { name: layer.Digest, sizeBytes: layer.Size, data: body }
     }
-    yield* tarParts([], 0)
   }
   // The fastest level already saves most of what a higher one would.
   const zipped = createGzip({ level: 1 })
-  pipeline(archive(), zipped).catch(() => {}) // the reader of `zipped` gets the error
+  pipeline(tarStream(files(), 0), zipped).catch(() => {}) // the reader of `zipped` gets the error
   return zipped
 }
 

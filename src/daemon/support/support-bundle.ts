@@ -7,8 +7,8 @@ import type { ObjectKind, ObjectsByKind, StoreObject } from '../../api/objects.t
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { tarOf } from '../../lib/tar.ts'
 import { VERSION } from '../../lib/version.ts'
+import { tarOf } from '../../lib/write-tar.ts'
 import {
   encodeClusterInfo,
   encodeConfig,
@@ -66,11 +66,9 @@ export async function supportBundle(options: SupportBundleOptions): Promise<Buff
   const { state } = sample
   await bundle.json('readiness.json', () => readinessOf(sample))
   await bundle.json('node.json', () => nodeOf(sample))
-  for (const path of ['/version', '/info']) {
-    await bundle.json(`engine${path.replace('/', '-')}.json`, async () =>
-      JSON.parse((await options.engine.get(path)).body),
-    )
-  }
+  const docker = options.engine.docker(undefined, 'newest')
+  await bundle.json('engine-version.json', () => docker.version())
+  await bundle.json('engine-info.json', () => docker.info())
   if (state.kind === 'manager') for (const kind of OBJECT_KINDS) await addObjects(bundle, state, kind)
   await bundle.text('metrics.txt', [], async () => {
     const { renderMetrics } = await import('../metrics/exporter.ts')

@@ -11,7 +11,7 @@ import { LIMITS } from '../../../api/limits.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { type StreamedEntry, tarEntries } from '../../../lib/read-tar.ts'
-import { streamedFile, tarParts } from '../../../lib/tar.ts'
+import { type StreamedFile, type TarFile, tarStream } from '../../../lib/write-tar.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { indexFiles, manifestFile } from './image-archive.ts'
 import { blobPath, type ImageVariant } from './image-contents.ts'
@@ -42,7 +42,7 @@ export function checkedArchive(upload: Readable, rules: UploadRules): Readable {
     // No pipeline: it would close the caller's connection before he gets the reason.
     upload.on('error', (error) => unzipped.destroy(error)).pipe(unzipped)
     try {
-      yield* rewrite(tarEntries(limited(unzipped, rules.maxBytes)), rules)
+      yield* tarStream(checkedFiles(tarEntries(limited(unzipped, rules.maxBytes)), rules), 0)
     } catch (error) {
       throw error instanceof CodedError ? error : refusal(`invalid image upload: ${errorMessage(error)}`)
     } finally {
@@ -52,7 +52,10 @@ export function checkedArchive(upload: Readable, rules: UploadRules): Readable {
   return Readable.from(archive(), { objectMode: false })
 }
 
-async function* rewrite(entries: AsyncIterable<StreamedEntry>, rules: UploadRules): AsyncIterable<Uint8Array> {
+async function* checkedFiles(
+  entries: AsyncIterable<StreamedEntry>,
+  rules: UploadRules,
+): AsyncIterable<StreamedFile | TarFile> {
   let head: Head | undefined
   /** DiffIDs by the digest of their file; undefined for a layer that was not read */
   const received = new Map<string, string | undefined>()
@@ -68,7 +71,7 @@ async function* rewrite(entries: AsyncIterable<StreamedEntry>, rules: UploadRule
       throw refusal(`invalid image upload: ${name} is no layer that ${UPLOAD_HEAD} announces`)
     }
     const layer = new LayerReader(rules.maxBytes - unpackedBytes, () => tooLarge(rules.maxBytes))
-    yield* streamedFile(file.path, size, layer.pass(entry.body))
+    yield { name: file.path, sizeBytes: size, data: layer.pass(entry.body) }
     const { digest, diffId } = layer
     unpackedBytes += layer.unpackedBytes
     if (digest !== name) throw refusal(`invalid image upload: the layer ${name} has another digest`)
@@ -87,8 +90,8 @@ async function* rewrite(entries: AsyncIterable<StreamedEntry>, rules: UploadRule
   const missing = lacking(0).length === 0 ? [] : lacking(await rules.common(variant.layers))
   if (missing.length > 0) throw new CodedError('CONFLICT', `the upload lacks the layer ${missing[0]}`)
   const manifests = [manifestFile(variant), ...indexFiles(variant, digests)]
-  const files = manifests.map(([name, json]) => ({ name, data: Buffer.from(json) }))
-  yield* tarParts([{ name: variant.configFile.path, data: config }, ...files], 0)
+  yield { name: variant.configFile.path, data: config }
+  yield* manifests.map(([name, json]) => ({ name, data: Buffer.from(json) }))
 }
 
 async function readHead(entry: StreamedEntry, rules: UploadRules): Promise<Head> {
