@@ -1,6 +1,6 @@
 /** Checks that the targets of all documents exist: files, headings, commands, and the source files that ARCHITECTURE.md names. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { split } from 'shlex'
 import t from 'tap'
 import type { Command } from '../src/cli/command.ts'
@@ -54,6 +54,15 @@ function brokenLinks(document: string): readonly string[] {
 t.test('every link leads to an existing file and heading', async (t) => {
   t.ok(documents.includes('README.md') && documents.length > 10, `${documents.length} documents`)
   for (const document of documents) t.same(brokenLinks(document), [], document)
+})
+
+t.test('the index leads to every page', async (t) => {
+  const index = readFileSync(join(ROOT, 'docs/README.md'), 'utf8')
+  const pages = ['guides', 'reference', 'design'].flatMap((folder) => filesBelow(`docs/${folder}`, /\.md$/))
+  t.same(
+    pages.filter((page) => !index.includes(`](${relative('docs', page)})`)),
+    [],
+  )
 })
 
 t.test('every page that the source, the examples and the alert rules name exists', async (t) => {
@@ -116,7 +125,8 @@ t.test('every command of swarmctl in the documents exists, with its flags', asyn
     const text = readFileSync(join(ROOT, document), 'utf8')
     const blocks = [...text.matchAll(/^ *```sh\n([\s\S]*?)^ *```/gm)].map(([, block = '']) => block)
     const typed = tutorialSteps(text).flatMap((step) => (step.kind === 'command' ? [step.line] : []))
-    const examples = [...blocks, ...typed].join('\n').replaceAll('\\\n', ' ').split('\n').flatMap(swarmctlCommands)
+    const prompted = text.match(/^\$ .*/gm) ?? []
+    const examples = [...blocks, ...typed, ...prompted].join('\n').replaceAll('\\\n', ' ').split('\n').flatMap(swarmctlCommands)
     const mentions = [...text.matchAll(/`(swarmctl [^`…[|]+)`/g)].flatMap(([, line = '']) => swarmctlCommands(line))
     counts.examples += examples.length
     counts.mentions += mentions.length

@@ -151,7 +151,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Manager {{ $labels.instance }} refuses writes because its disk is nearly full
-          description: The other managers continue. If all managers are short of disk, nothing can be created. See "Full disks" in docs/reference/nodes.md.
+          description: The other managers continue. If all managers are short of disk, nothing can be created. See "Free disk space" in docs/guides/maintenance.md.
       - alert: SwarmDiskPressure
         expr: swarmctl_disk_pressure == 1
         for: 5m
@@ -179,7 +179,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The newest release of stack {{ $labels.stack }} has failed
-          description: "`swarmctl stack inspect STACK` says why. See docs/reference/releases.md."
+          description: "`swarmctl stack inspect STACK` says why. See docs/guides/deploy.md."
       - alert: SwarmJobFailed
         expr: max by (service) (swarmctl_job_failed) == 1
         for: 1m

@@ -67,7 +67,7 @@ t.test('dashboard and rules use existing labels of the metrics', (t) => {
 })
 
 t.test('the table describes exactly the exported metrics', (t) => {
-  const rows = read('guides/monitoring.md')
+  const rows = read('reference/metrics.md')
     .split('\n')
     .filter((line) => line.startsWith('| `'))
   const documented = rows.flatMap((line) =>

@@ -1,5 +1,5 @@
 // Logs that outlive their container, on real engines: through an upgrade from the commit FROM, for each way in which a container goes, and
-// under a flood. It prints the figures of docs/reference/logs.md. OLDER names a folder with the built programs of FROM.
+// under a flood. It prints heartbeats and memory meanwhile. OLDER names a folder with the built programs of FROM.
 
 import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -17,7 +17,7 @@ const pattern = (text: TemplateStringsArray, ...parts: readonly string[]): RegEx
 
 export const DIFFERENCES: readonly Difference[] = [
   {
-    title: 'the link for the way out',
+    title: 'the link for egress',
     lines: [
       pattern`\S+: link names | .* | (eth0, ethgw0|eth0, eth1, ethgw0|ethgw0, lan)`,
       pattern`task-named-link: (eth0 | ADDRESS | absent|MTU of eth0 | 1500 | ENOENT)`,

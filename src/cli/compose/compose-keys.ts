@@ -109,7 +109,7 @@ export const fileShape: MapShape = map(
     configs: dict(config, NAME, true),
     [SETTINGS_KEY]: applied(
       map({ rollback_on_failure: bool, keep_scale: bool }, nullable),
-      'settings of [releases](releases.md#deploy)',
+      'settings of [releases](../guides/deploy.md)',
     ),
     models: refused('a cluster runs no models; run a server of models as a service'),
   },

@@ -30,7 +30,7 @@ export const preStartKey: Row = applied(
       extensible,
     ),
   ),
-  'by a label of the service: steps that run once for a release, or in each new task (releases.md)',
+  'by a label of the service: steps that run once for a release, or in each new task ([hooks](hooks.md))',
 )
 
 export function commandHookKey(phase: CommandPhase): Row {
@@ -38,7 +38,7 @@ export function commandHookKey(phase: CommandPhase): Row {
   const keys = { command, user: text, privileged, working_dir: text, environment: pairs, 'x-timeout': timeout }
   return applied(
     list(map(keys, { ...extensible, required: ['command'] })),
-    'by a label of the service: commands in each task’s container (releases.md)',
+    'by a label of the service: commands in each task’s container ([hooks](hooks.md))',
   )
 }
 

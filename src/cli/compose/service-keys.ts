@@ -281,7 +281,7 @@ export const serviceShape: MapShape = map(
     blkio_config: applied(blkio, LABEL),
     build: unsupported(
       build,
-      'without `--build`, and refused if the service has no image; with it, [the image is built](releases.md#build)',
+      'without `--build`, and refused if the service has no image; with it, [the image is built](builds.md#build)',
     ),
     cap_add: uniqueTexts,
     cap_drop: uniqueTexts,

@@ -1,4 +1,4 @@
-// Metrics that Docker Swarm does not have. docs/guides/monitoring.md describes them.
+// Metrics that Docker Swarm does not have. docs/reference/metrics.md describes them.
 
 import { OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { VERSION } from '../../lib/version.ts'
