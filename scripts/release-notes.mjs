@@ -6,5 +6,7 @@ const { version } = JSON.parse(readFileSync(new URL('../package.json', import.me
 const changelog = readFileSync(file, 'utf8')
 const heading = /^## Unreleased\n+(?!\n|## )/m
 if (!heading.test(changelog)) throw new Error('CHANGELOG.md lists nothing below "## Unreleased"')
+if (changelog.split('\n').some((line) => `${line} `.startsWith(`## ${version} `)))
+  throw new Error(`CHANGELOG.md already has a section for ${version}: choose a higher version`)
 const date = new Date().toISOString().slice(0, 10)
 writeFileSync(file, changelog.replace(heading, `## Unreleased\n\n## ${version} - ${date}\n\n`))

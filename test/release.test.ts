@@ -10,7 +10,8 @@ import { soakTest } from './support/soak.ts'
 t.setTimeout(300_000)
 const project = await copyProject(t, { bare: false })
 const manifest = () => JSON.parse(project.read('package.json')) as { version: string; dependencies?: object }
-const newestRelease = () => /^## (\d[^ \n]*)/m.exec(project.read('CHANGELOG.md'))?.[1]
+/** "npm version" writes the date. A section without one describes a commit whose programs kept the version before it. */
+const newestRelease = () => /^## (\d\S*) - \d{4}-/m.exec(project.read('CHANGELOG.md'))?.[1]
 
 t.test('package.json has the version of the changelog’s newest release', async (t) => {
   t.equal(newestRelease(), manifest().version)
@@ -31,6 +32,9 @@ t.test('"npm version" updates all versions', async (t) => {
     /lists nothing below/,
     'an empty release is refused',
   )
+  writeFileSync(join(project.path, 'CHANGELOG.md'), `## Unreleased\n\n- a change\n\n## ${version}\n`)
+  await t.rejects(project.run('node', 'scripts/release-notes.mjs'), /already has/, 'a version is described once')
+  await project.run('git', 'checkout', 'CHANGELOG.md')
 })
 
 soakTest('the npm package installs only the programs', async (t) => {
