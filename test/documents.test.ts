@@ -126,7 +126,11 @@ t.test('every command of swarmctl in the documents exists, with its flags', asyn
     const blocks = [...text.matchAll(/^ *```sh\n([\s\S]*?)^ *```/gm)].map(([, block = '']) => block)
     const typed = tutorialSteps(text).flatMap((step) => (step.kind === 'command' ? [step.line] : []))
     const prompted = text.match(/^\$ .*/gm) ?? []
-    const examples = [...blocks, ...typed, ...prompted].join('\n').replaceAll('\\\n', ' ').split('\n').flatMap(swarmctlCommands)
+    const examples = [...blocks, ...typed, ...prompted]
+      .join('\n')
+      .replaceAll('\\\n', ' ')
+      .split('\n')
+      .flatMap(swarmctlCommands)
     const mentions = [...text.matchAll(/`(swarmctl [^`…[|]+)`/g)].flatMap(([, line = '']) => swarmctlCommands(line))
     counts.examples += examples.length
     counts.mentions += mentions.length
