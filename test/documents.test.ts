@@ -93,6 +93,15 @@ t.test('every source file that ARCHITECTURE.md names exists', async (t) => {
   )
 })
 
+t.test('every path that CONTRIBUTING.md names exists', async (t) => {
+  const named = readFileSync(join(ROOT, 'CONTRIBUTING.md'), 'utf8').match(/(?<=`)(?:src|test)\/[\w./-]+(?=`)/g) ?? []
+  t.ok(named.length > 10, `${named.length} paths are named`)
+  t.same(
+    named.filter((path) => !existsSync(join(ROOT, path))),
+    [],
+  )
+})
+
 /** The words after `swarmctl` of each command of that name in a line of shell, without redirections. */
 function swarmctlCommands(line: string): readonly (readonly string[])[] {
   return line
