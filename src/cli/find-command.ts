@@ -1,8 +1,8 @@
 // Finds a command by its name or alias, in yargs' tree of commands. Only the group that the user names is loaded.
 
 import yargs, { type Argv } from 'yargs'
-import type { Command } from '../command.ts'
-import { type GroupEntry, groups, topCommands } from '../registry.ts'
+import type { Command } from './command.ts'
+import { type GroupEntry, groups, topCommands } from './registry.ts'
 
 export type Found =
   | { readonly kind: 'nothing' }
