@@ -1,7 +1,7 @@
 /**
  * `make demo`: the main use case on real containers. Five hosts on this machine form a cluster and run the voting app on overlay
  * networks; votes through every node arrive in the result page. While people keep voting, an update rolls out, a broken release is
- * taken back, the leader is killed, and a worker loses power. Each row of the table at the end is a checked result; a failure ends the
+ * rolled back, the leader is killed, and a worker loses power. Each row of the table at the end is a checked result; a failure ends the
  * demo with exit code 1.
  *   --ui     serves the page of `swarmctl ui` during the demo, and afterwards until Ctrl-C
  *   --keep   leaves the hosts running

@@ -131,7 +131,7 @@ t.test('--rollback-on-failure follows the way back, and says that a migration st
   t.equal((await stack('history --quiet shop')).stdout, '1\n2\n3\n')
 })
 
-t.test('the file can ask for a take-back, and the flag overrides it', async (t) => {
+t.test('the file can ask for an automatic rollback, and the flag overrides it', async (t) => {
   const { deploy, imageOf } = await serve(t)
   const setting = 'x-swarmctl: {rollback_on_failure: "${BACK:-true}"}'
   t.match(await deploy(web('broken', setting)), {
@@ -149,7 +149,7 @@ t.test('the file can ask for a take-back, and the flag overrides it', async (t) 
   t.match(await deploy(web('ok', 'x-swarmctl: {rollback: true}')), { exitCode: 1, stderr: /^stdin:2:14: .*rollback/ })
 })
 
-soakTest('a take-back that fails is reported', async (t) => {
+soakTest('an automatic rollback that fails is reported', async (t) => {
   const { deploy, served } = await serve(t)
   await deploy(web('ok:v1'))
   served.cluster.failOn('n1')
@@ -159,7 +159,7 @@ soakTest('a take-back that fails is reported', async (t) => {
   })
 })
 
-t.test('at the timeout a release goes on, or is taken back', async (t) => {
+t.test('at the timeout a release goes on, or is rolled back', async (t) => {
   const { deploy, served, stack, imageOf } = await serve(t)
   await deploy(web('ok:v1'))
   const late = 'not converged after 2s:\n  shop_web: 0 out of 1 tasks\n'
@@ -507,7 +507,7 @@ t.test('a deployment of one service keeps its dependencies, and names the migrat
   t.equal(store.byName('service', 'shop_web')?.spec.Labels?.['io.swarmctl.depends-on'], 'shop_migrate:completed')
 })
 
-t.test('a take-back says that a migration still runs', async (t) => {
+t.test('an automatic rollback says that a migration still runs', async (t) => {
   const { deploy } = await serve(t)
   await deploy(shop())
   const { stderr } = await deploy(shop({ job: 'exit-600000' }), '--timeout=3s --rollback-on-failure')

@@ -132,7 +132,7 @@ t.test(
   },
 )
 
-t.test('a take-back runs no step, and keeps the failed one', async (t) => {
+t.test('an automatic rollback runs no step, and keeps the failed one', async (t) => {
   const shop = await ReleasedStack.start(t)
   await deployStepped(shop, [...web('ok:v1'), shopService('other', 'ok:v1')])
   await shop.submit([...web('ok:v2'), shopService('other', 'ok:v2')], { RollbackOnFailure: true })

@@ -244,7 +244,7 @@ t.test('a failed release is one problem with its service, and a deployment ends 
   t.equal((await listsDuring(shop.cluster, 30)).at(-1), '')
 })
 
-t.test('a release that was taken back is listed for an hour, or until its stack is removed', async (t) => {
+t.test('a release that was rolled back is listed for an hour, or until its stack is removed', async (t) => {
   const shop = await ReleasedStack.start(t)
   const { cluster: c } = shop
   await shop.deploy([shopService('shop_web', 'ok')])

@@ -43,7 +43,7 @@ t.test('an update of a service that still waits overtakes the release, and a sca
   t.equal(shop.images.web, 'ok:hotfix')
 })
 
-t.test('a take-back keeps a scale by hand, and undoes that of the failed release', async (t) => {
+t.test('an automatic rollback keeps a scale by hand, and undoes that of the failed release', async (t) => {
   const shop = await ReleasedStack.start(t)
   const stack = (image: string, count: number) =>
     ['a', 'b', 'c'].map((name) => shopService(name, image, replicas(count)))

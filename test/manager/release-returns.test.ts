@@ -4,7 +4,7 @@ import t from 'tap'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { withImage } from './support/small-cluster.ts'
 
-const TAKES_BACK = { RollbackOnFailure: true }
+const ROLLS_BACK = { RollbackOnFailure: true }
 const stack = (images: Readonly<Record<string, string>>) =>
   Object.entries(images).map(([name, image]) => shopService(name, image))
 
@@ -17,52 +17,58 @@ async function withOutage(test: Parameters<typeof ReleasedStack.start>[0]) {
   return { shop, side }
 }
 
-t.test('a take-back keeps a hotfix that was made while another service was down', async (t) => {
+t.test('an automatic rollback keeps a hotfix that was made while another service was down', async (t) => {
   for (const web of ['ok:hotfix', 'ok:v2']) {
     const { shop, side } = await withOutage(t)
     await shop.cluster.setImage(shop.service('web').id, 'ok:hotfix')
     t.equal((await shop.untilRelease(2)).state, 'failed')
-    await shop.deploy([side, ...stack({ web, work: 'broken' })], TAKES_BACK)
+    await shop.deploy([side, ...stack({ web, work: 'broken' })], ROLLS_BACK)
     t.match(await shop.untilRelease(4), { restores: 1, message: 'keeps later changes of web' })
     t.same(shop.images, { side: 'ok', web: 'ok:hotfix', work: 'ok:v1' })
   }
 })
 
-t.test('a take-back keeps what an earlier deployment has changed while another service was down', async (t) => {
-  const { shop, side } = await withOutage(t)
-  t.equal((await shop.deploy([side, ...stack({ web: 'ok:v2', work: 'ok:v1' })])).state, 'failed')
-  await shop.deploy([side, ...stack({ web: 'ok:v2', work: 'broken' })], TAKES_BACK)
-  await shop.untilRelease(4)
-  t.same(shop.images, { side: 'ok', web: 'ok:v2', work: 'ok:v1' })
-})
+t.test(
+  'an automatic rollback keeps what an earlier deployment has changed while another service was down',
+  async (t) => {
+    const { shop, side } = await withOutage(t)
+    t.equal((await shop.deploy([side, ...stack({ web: 'ok:v2', work: 'ok:v1' })])).state, 'failed')
+    await shop.deploy([side, ...stack({ web: 'ok:v2', work: 'broken' })], ROLLS_BACK)
+    await shop.untilRelease(4)
+    t.same(shop.images, { side: 'ok', web: 'ok:v2', work: 'ok:v1' })
+  },
+)
 
-t.test('a take-back leaves the services alone that the failed release does not name', async (t) => {
+t.test('an automatic rollback leaves the services alone that the failed release does not name', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(stack({ web: 'ok:v1', work: 'ok:v1' }))
-  await shop.submit(stack({ work: 'broken:start-3000' }), TAKES_BACK)
+  await shop.submit(stack({ work: 'broken:start-3000' }), ROLLS_BACK)
   await shop.cluster.setImage(shop.service('web').id, 'ok:hotfix')
   await shop.cluster.create('extra', shopService('extra', 'ok'))
   t.equal((await shop.untilRelease(3)).state, 'live')
   t.same(shop.images, { extra: 'ok', web: 'ok:hotfix', work: 'ok:v1' })
 })
 
-t.test('a take-back returns neither to a broken hotfix nor to a broken deployment that was scaled', async (t) => {
-  const shop = await ReleasedStack.start(t)
-  await shop.deploy(stack({ web: 'ok:v1', work: 'ok:v1' }))
-  await shop.deploy(stack({ web: 'ok:v1', work: 'broken:v2' }))
-  await shop.cluster.setImage(shop.service('web').id, 'broken:hotfix')
-  await shop.cluster.scale(shop.service('work').id, 3)
-  await shop.untilRelease(3)
-  await shop.deploy(stack({ web: 'ok:v3', work: 'broken:v3' }), TAKES_BACK)
-  t.equal((await shop.untilRelease(5)).state, 'live')
-  t.same([shop.images, shop.cluster.running(shop.service('work').id).length], [{ web: 'ok:v1', work: 'ok:v1' }, 3])
-})
+t.test(
+  'an automatic rollback returns neither to a broken hotfix nor to a broken deployment that was scaled',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy(stack({ web: 'ok:v1', work: 'ok:v1' }))
+    await shop.deploy(stack({ web: 'ok:v1', work: 'broken:v2' }))
+    await shop.cluster.setImage(shop.service('web').id, 'broken:hotfix')
+    await shop.cluster.scale(shop.service('work').id, 3)
+    await shop.untilRelease(3)
+    await shop.deploy(stack({ web: 'ok:v3', work: 'broken:v3' }), ROLLS_BACK)
+    t.equal((await shop.untilRelease(5)).state, 'live')
+    t.same([shop.images, shop.cluster.running(shop.service('work').id).length], [{ web: 'ok:v1', work: 'ok:v1' }, 3])
+  },
+)
 
-t.test('a stack that was found with a service down is taken back too', async (t) => {
+t.test('a stack that was found with a service down is rolled back too', async (t) => {
   const shop = await ReleasedStack.start(t)
   for (const spec of stack({ side: 'broken', web: 'ok:v1' })) await shop.cluster.create(spec.Name!, spec)
   await shop.untilRelease(1)
-  await shop.deploy(stack({ web: 'broken' }), TAKES_BACK)
+  await shop.deploy(stack({ web: 'broken' }), ROLLS_BACK)
   await shop.pass(30_000)
   t.equal(shop.images.web, 'ok:v1')
 })
@@ -90,7 +96,7 @@ t.test('half of a release that a change by hand has overtaken is no good release
   const [first, second, third] = [await overtaken(), await overtaken(), await overtaken()]
   t.match(await first.rollBack(), { state: 'live', restores: 1 })
 
-  await second.deploy(files('v3', 'crash-100'), TAKES_BACK)
+  await second.deploy(files('v3', 'crash-100'), ROLLS_BACK)
   await second.untilRelease(6)
   t.same(second.images, { migrate: 'exit-100', web: 'ok:v1', api: 'ok:v1', side: 'ok:hand' })
 

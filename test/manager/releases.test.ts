@@ -1,4 +1,4 @@
-// The leader carries out releases, takes them back, records changes from outside, and keeps the history short.
+// The leader carries out releases, rolls them back, records changes from outside, and keeps the history short.
 
 import t from 'tap'
 import type { Release } from '../../src/api/objects.ts'
@@ -17,7 +17,7 @@ const migrated = (migration: string, web: string) => [
   shopService('web', web, after('migrate:completed')),
 ]
 const stepsOf = ({ steps }: Release) => steps.map(({ service, action, state }) => `${service} ${action} ${state}`)
-const TAKES_BACK = { RollbackOnFailure: true }
+const ROLLS_BACK = { RollbackOnFailure: true }
 
 t.test('a release is live when all its services run, and the same deployment again writes nothing', async (t) => {
   const shop = await ReleasedStack.start(t)
@@ -49,11 +49,11 @@ t.test('a new login is no release, restarts nothing and keeps the previous spec'
   t.equal(shop.history.length, 2)
 })
 
-t.test('a failure takes all services back, and removes those that the release has added', async (t) => {
+t.test('a failure rolls all services back, and removes those that the release has added', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([...pair('ok:v1', 'ok:v1'), shopService('old', 'ok')])
   const failed = await shop.deploy([...pair('ok:v2', 'broken'), shopService('new', 'ok')], {
-    ...TAKES_BACK,
+    ...ROLLS_BACK,
     Prune: true,
   })
   const worker = failed.steps.find(({ service }) => service === 'worker')
@@ -70,29 +70,32 @@ t.test('a failure takes all services back, and removes those that the release ha
 
 t.test('a first release that fails has nothing to return to, and says so', async (t) => {
   const shop = await ReleasedStack.start(t)
-  t.match(await shop.deploy(pair('ok', 'broken'), TAKES_BACK), {
+  t.match(await shop.deploy(pair('ok', 'broken'), ROLLS_BACK), {
     state: 'failed',
     reason: 'no good release to return to',
   })
   t.same(shop.images, { web: 'ok', worker: 'broken' })
 })
 
-t.test('a failed migration holds back what depends on it, and no old migration runs in the take-back', async (t) => {
-  const shop = await ReleasedStack.start(t)
-  await shop.deploy(migrated('exit-3000', 'ok:v1'))
-  const tasks = shop.taskIds('web')
-  const failed = await shop.deploy(migrated('crash-3000', 'ok:v2'))
-  t.match(failed.steps[1], { state: 'waiting', reason: 'held back, because service migrate has failed' })
-  await shop.pass(60_000)
-  t.equal(shop.history.length, 2, 'what a failed release leaves behind is no change from outside')
+t.test(
+  'a failed migration holds back what depends on it, and no old migration runs in the automatic rollback',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy(migrated('exit-3000', 'ok:v1'))
+    const tasks = shop.taskIds('web')
+    const failed = await shop.deploy(migrated('crash-3000', 'ok:v2'))
+    t.match(failed.steps[1], { state: 'waiting', reason: 'held back, because service migrate has failed' })
+    await shop.pass(60_000)
+    t.equal(shop.history.length, 2, 'what a failed release leaves behind is no change from outside')
 
-  await shop.deploy(migrated('crash-3000', 'ok:v2'), TAKES_BACK)
-  const runs = shop.taskIds('migrate')
-  t.equal((await shop.untilRelease(4)).state, 'live')
-  await shop.pass(60_000)
-  t.same(shop.images, { migrate: 'exit-3000', web: 'ok:v1' })
-  t.same([shop.taskIds('web'), shop.taskIds('migrate')], [tasks, runs])
-})
+    await shop.deploy(migrated('crash-3000', 'ok:v2'), ROLLS_BACK)
+    const runs = shop.taskIds('migrate')
+    t.equal((await shop.untilRelease(4)).state, 'live')
+    await shop.pass(60_000)
+    t.same(shop.images, { migrate: 'exit-3000', web: 'ok:v1' })
+    t.same([shop.taskIds('web'), shop.taskIds('migrate')], [tasks, runs])
+  },
+)
 
 t.test(
   'an update waits for the new version of a dependency, also through an unchanged service and for a new one',
@@ -180,7 +183,7 @@ t.test(
 t.test('a release fails at its time limit', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy([shopService('web', 'ok')])
-  const failed = await shop.deploy([shopService('web', 'start-100000')], { ...TAKES_BACK, TimeoutMs: 20_000 })
+  const failed = await shop.deploy([shopService('web', 'start-100000')], { ...ROLLS_BACK, TimeoutMs: 20_000 })
   t.match(failed.steps, [{ state: 'failed', reason: 'not converged after 20s' }])
   t.equal((await shop.untilRelease(3)).state, 'live')
 })
@@ -235,7 +238,7 @@ t.test('a deployment right after a change by hand returns to that change', async
   await shop.deploy(pair('ok:v1', 'ok:v1'))
   await shop.cluster.scale(shop.service('web').id, 3)
   await shop.cluster.untilRunning(shop.service('web').id, 3)
-  await shop.deploy(pair('broken', 'ok:v1'), TAKES_BACK)
+  await shop.deploy(pair('broken', 'ok:v1'), ROLLS_BACK)
   t.match(await shop.untilRelease(4), { state: 'live', restores: 2 })
   t.equal(shop.cluster.running(shop.service('web').id).length, 3)
 })
@@ -333,7 +336,7 @@ t.test('an election at any moment neither repeats a migration nor changes the re
     const shop = await ReleasedStack.start(t, seed)
     await shop.deploy([...migrated('exit-500', 'ok:v1'), shopService('worker', 'ok:v1')])
     const worker = shopService('worker', 'broken', after('web:started'))
-    await shop.submit([...migrated('exit-500:v2', 'ok:v2'), worker], TAKES_BACK)
+    await shop.submit([...migrated('exit-500:v2', 'ok:v2'), worker], ROLLS_BACK)
     for (let election = 0; election < 8; election++) {
       await shop.pass(1 + ((seed * 397 * (election + 1)) % 2_000))
       shop.cluster.elect()

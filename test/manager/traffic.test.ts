@@ -17,7 +17,7 @@ import { imageOf } from './support/small-cluster.ts'
 
 type Teardown = Parameters<typeof ReleasedStack.start>[0]
 
-const TAKES_BACK = { RollbackOnFailure: true }
+const ROLLS_BACK = { RollbackOnFailure: true }
 const web = (image: string, over: ServiceSpec = {}) => [shopService('web', image, over)]
 const routed = (port: number, more: Record<string, string> = {}): ServiceSpec => ({
   Labels: { 'io.swarmctl.http': `http://shop.test:${port}`, ...more },
@@ -99,7 +99,7 @@ t.test('a change of the readiness label replaces the tasks, because workers read
   t.match(running(shop), [{ serviceLabels: Labels }, { serviceLabels: Labels }])
 })
 
-t.test('a release whose route names a wrong port fails, also the second time, and is taken back', async (t) => {
+t.test('a release whose route names a wrong port fails, also the second time, and is rolled back', async (t) => {
   const shop = await startShop(t)
   await shop.deploy(web('listens-80', routed(80)))
   const tasks = shop.taskIds('web')
@@ -107,7 +107,7 @@ t.test('a release whose route names a wrong port fails, also the second time, an
     'the route http://shop.test answered before, and now cannot connect: no task listens on port 81, only on port 80'
   t.match(await shop.deploy(web('listens-80', routed(81))), { state: 'failed', steps: [{ reason }] })
   await shop.pass(120_000)
-  t.match(await shop.deploy(web('listens-80', routed(81)), TAKES_BACK), { state: 'failed', steps: [{ reason }] })
+  t.match(await shop.deploy(web('listens-80', routed(81)), ROLLS_BACK), { state: 'failed', steps: [{ reason }] })
   await shop.untilRelease(4)
   t.same(shop.summary, ['1 deploy live', '2 deploy failed', '3 deploy failed', '4 take-back live'])
   t.match(shop.service('web').spec, routed(80))
@@ -118,7 +118,7 @@ t.test('a release whose image has moved or closed the port of its route fails', 
   for (const image of ['listens-8080', 'listens-0']) {
     const shop = await startShop(t)
     await shop.deploy(web('listens-80', routed(80)))
-    const failed = await shop.deploy(web(image, routed(80)), TAKES_BACK)
+    const failed = await shop.deploy(web(image, routed(80)), ROLLS_BACK)
     t.match(failed, { state: 'failed', steps: [{ reason: /no task listens on port 80/ }] })
     t.equal((await shop.untilRelease(3)).state, 'live')
     t.same(running(shop).map(imageOf), ['listens-80', 'listens-80'])
@@ -174,7 +174,7 @@ t.test('a release whose new tasks answer with 5xx fails and stays failed, and a 
   const shop = await shopWithClients(t, 10)
   await shop.deploy(web('v1', GATED))
   t.match(await shop.deploy(web('v2', GATED)), { state: 'live', steps: [{ reason: undefined }] })
-  t.match(await shop.deploy(web('bad', GATED), TAKES_BACK), { steps: [{ reason: /requests to new tasks got 5xx/ }] })
+  t.match(await shop.deploy(web('bad', GATED), ROLLS_BACK), { steps: [{ reason: /requests to new tasks got 5xx/ }] })
   t.equal((await shop.untilRelease(4)).state, 'live')
   await shop.deploy(web('bad', GATED))
   await shop.pass(120_000)

@@ -104,7 +104,7 @@ export class ReleaseWatch {
     if (next.revisionIds.some((id) => !view.get('revision', id)))
       violate('a kept release can be restored', `${next.number} lacks a revision`)
     if (next.state === 'live' && old) this.#checkLive(next, view)
-    if (next.state === 'failed' && next.rollsBackOnFailure) checkTakenBack(next, history)
+    if (next.state === 'failed' && next.rollsBackOnFailure) checkRolledBack(next, history)
   }
 
   #followTask(task: Task, isNew: boolean, view: StoreView): void {
@@ -211,7 +211,7 @@ function checkFailedJobs(next: Release, old: Release | undefined, view: StoreVie
   }
 }
 
-function checkTakenBack(failed: Release, history: readonly Release[]): void {
+function checkRolledBack(failed: Release, history: readonly Release[]): void {
   const good = history.findLast(({ state, number }) => state === 'live' && number < failed.number)
   const next = history.find(({ number }) => number === failed.number + 1)
   if (good && (next?.cause !== 'take-back' || next.restores !== good.number))

@@ -1,4 +1,4 @@
-// An upgrade can be taken back while one manager is old, so the last release must read the node files with their checksums. With two
+// An upgrade can be rolled back while one manager is old, so the last release must read the node files with their checksums. With two
 // managers, a write succeeds only if both have their identity, their member's id and the key of their log.
 
 import { readFileSync, writeFileSync } from 'node:fs'

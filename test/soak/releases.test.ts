@@ -16,7 +16,7 @@ import { heldSocket } from './held-socket.ts'
 
 const PAIRS = Number(process.env.PAIRS ?? 50)
 const LIMIT_MS = 3_600_000
-const TAKE_BACK = '--rollback-on-failure'
+const ROLLBACK_FLAG = '--rollback-on-failure'
 const [API, WEB] = [8001, 8002]
 const QUICK = '{order: start-first, monitor: 1s}'
 
@@ -81,7 +81,7 @@ configs: {server: {file: server}, visit: {file: visit}, migration: {file: migrat
     visit: VISIT,
     migration: `${migration}; insert into migrations values ('${version}');`,
   }
-  return lab.deploy('shop', { files, flags: [TAKE_BACK] })
+  return lab.deploy('shop', { files, flags: [ROLLBACK_FLAG] })
 }
 
 const sql = async (text: string): Promise<string> =>
@@ -183,7 +183,7 @@ function chain(version: string, monitor: string, client: Client = {}): Promise<R
     deploy: {update_config: ${QUICK}}
 networks: {${version}: {}}
 secrets: {key: {file: key}}`
-  return lab.deploy('chain', { files: { 'stack.yml': stack, key: version }, flags: [TAKE_BACK], ...client })
+  return lab.deploy('chain', { files: { 'stack.yml': stack, key: version }, flags: [ROLLBACK_FLAG], ...client })
 }
 
 interface Step {
@@ -310,7 +310,7 @@ async function configOf({ Number: number }: ReleaseJson): Promise<string> {
 async function pairRound(t: Test, pair: number): Promise<number> {
   writeFileSync(LOG, '')
   const names = [`a${pair}`, `b${pair}`]
-  const flags = [[], [TAKE_BACK], ['--prune'], [TAKE_BACK, '--prune']][pair % 4]!
+  const flags = [[], [ROLLBACK_FLAG], ['--prune'], [ROLLBACK_FLAG, '--prune']][pair % 4]!
   const results = await Promise.all(
     names.map(async (name, at) => {
       await delay(at * OFFSETS_MS[pair % OFFSETS_MS.length]!)

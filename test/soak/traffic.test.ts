@@ -78,7 +78,7 @@ t.test('a program that listens late behind the proxy loses no request, and its a
   t.same(statuses, ['200'])
 })
 
-t.test('a route with a wrong port fails its release, which is taken back', async (t) => {
+t.test('a route with a wrong port fails its release, which is rolled back', async (t) => {
   t.match(await deploy({ version: '3', listensAfterS: 12, routePort: 8081 }), {
     code: 1,
     stderr: /now cannot connect: no task listens on port 8081, only on ports 8080, \d+\n.*has returned to release 3/s,
@@ -86,7 +86,7 @@ t.test('a route with a wrong port fails its release, which is taken back', async
   await web.until(200, 'http://shop.test')
 })
 
-t.test('new tasks that answer with 500 fail their release, which is taken back', async (t) => {
+t.test('new tasks that answer with 500 fail their release, which is rolled back', async (t) => {
   const [result] = await underLoad(deploy({ version: '4', status: 500 }))
   t.match(result, { code: 1, stderr: /requests to new tasks got 5xx, and 0 of \d+ to old ones.*has returned/s })
   await web.swarmctl('stack', 'rm', 'shop')

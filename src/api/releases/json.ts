@@ -118,7 +118,7 @@ export interface ReleaseJson {
   readonly State: ReleaseState | 'superseded'
   readonly Reason?: string
   readonly RollbackOnFailure: boolean
-  /** the number of the release that takes this one back */
+  /** the number of the release that rolls this one back */
   readonly TakenBackBy?: number
   readonly Steps: readonly ReleaseStepJson[]
   /** only for a release that was live */

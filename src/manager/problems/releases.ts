@@ -1,4 +1,4 @@
-// Stacks whose newest release has failed, or takes a failed one back.
+// Stacks whose newest release has failed, or rolls a failed one back.
 
 import type { Release } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -17,13 +17,13 @@ export function releaseProblems(view: StoreView, nowMs: number): readonly Proble
     // `docker stack rm` leaves the history behind.
     if (!last || view.servicesOfStack(stack).length === 0) return []
     if (last.state === 'failed') return failure(view, last, undefined)
-    const isTakenBack = last.cause === 'take-back' && before?.state === 'failed'
-    return isTakenBack && isRecent(before.endedAt, nowMs) ? failure(view, before, last) : []
+    const isRolledBack = last.cause === 'take-back' && before?.state === 'failed'
+    return isRolledBack && isRecent(before.endedAt, nowMs) ? failure(view, before, last) : []
   })
 }
 
 /** It has the key of the service that has failed, so that it gives way to that service's own problem. */
-function failure(view: StoreView, failed: Release, takeBack: Release | undefined): ProblemJson {
+function failure(view: StoreView, failed: Release, rollback: Release | undefined): ProblemJson {
   const { stack, number, steps, reason, endedAt } = withShownReasons(wholeView(view), VIEWER, failed)
   const step = steps.find(({ state }) => state === 'failed')
   return {
@@ -32,9 +32,9 @@ function failure(view: StoreView, failed: Release, takeBack: Release | undefined
     Stack: stack,
     Kind: 'release-failed',
     Severity: 'warning',
-    Summary: `release ${number} of stack ${stack} has failed${takeBack ? ` and was taken back to ${takeBack.restores}` : ''}`,
+    Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was taken back to ${rollback.restores}` : ''}`,
     Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
-    Advice: `Correct the stack and deploy it again${takeBack ? '' : ', or roll it back'}.`,
+    Advice: `Correct the stack and deploy it again${rollback ? '' : ', or roll it back'}.`,
     Command: command('stack', 'inspect', stack, String(number)),
     Since: endedAt,
   }

@@ -1,4 +1,4 @@
-// Carries out a release: applies its steps, stores their progress, ends it, and takes it back if it has failed.
+// Carries out a release: applies its steps, stores their progress, ends it, and rolls it back if it has failed.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Release } from '../../api/objects.ts'
@@ -8,6 +8,7 @@ import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { startAutomaticRollback } from './automatic-rollback.ts'
 import { releasedServices } from './history.ts'
 import { judgedSteps, lateStep, overtakingChange, type Sight } from './judged-steps.ts'
 import { overtaken, replaced } from './new-release.ts'
@@ -15,7 +16,6 @@ import { nextSteps } from './next-steps.ts'
 import { partialRelease } from './partial-release.ts'
 import { returnBase } from './return-point.ts'
 import type { StepWatches } from './step-watches.ts'
-import { takeBack } from './take-back.ts'
 
 /** Progress rewrites all steps, so that of a large release is stored less often. */
 const REST_MS_PER_STEP = 1
@@ -31,7 +31,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
     view,
     release,
     services: releasedServices(view, release.stack),
-    takesBack: target !== undefined,
+    rollsBack: target !== undefined,
   }
   const change = overtakingChange(sight, release.steps)
   if (change && !outlastsChange(sight)) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
@@ -50,7 +50,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
   const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(sight, step, late) : step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
-    return takeBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
+    return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
   // The write of the release makes the store refuse a later release that was planned without these changes.
   if (next.transactions.length > 0 && !isLate)
     return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
@@ -69,9 +69,9 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
 
 /** A release that must be whole or nothing goes on to its end beside a hotfix of a service that it leaves as it is. */
 function outlastsChange(sight: Sight): boolean {
-  const { release, services, takesBack } = sight
+  const { release, services, rollsBack } = sight
   const others = release.steps.filter(({ action, service }) => action !== 'keep' || !services.has(service))
-  return takesBack && release.state === 'running' && overtakingChange(sight, others) === undefined
+  return rollsBack && release.state === 'running' && overtakingChange(sight, others) === undefined
 }
 
 function ended(release: Release, state: ReleaseState, nowMs: number, reason = ''): Release {

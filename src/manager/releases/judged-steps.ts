@@ -20,8 +20,8 @@ export interface Sight {
   readonly release: Release
   /** the stack's, by name */
   readonly services: ReadonlyMap<string, Service>
-  /** whether a failure takes the release back */
-  readonly takesBack: boolean
+  /** whether a failure rolls the release back */
+  readonly rollsBack: boolean
 }
 
 export interface JudgedSteps {
@@ -73,7 +73,7 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
     // A failed step stays failed until its service has recovered.
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
-    const reason = failureOf(stage, failed, sight.takesBack)
+    const reason = failureOf(stage, failed, sight.rollsBack)
     if (reason === undefined) return inState(step, 'applied')
     const task =
       newest(view.tasksOfService(service.id).filter(isInTrouble)) ??
@@ -131,7 +131,7 @@ function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId 
   return action === 'keep' || !asker || releaseId === id
 }
 
-function failureOf(stage: Stage, failed: ReadonlySet<string>, takesBack: boolean): string | undefined {
-  if (stage.kind === 'failed') return stage.next && !takesBack ? `${stage.reason}. ${stage.next}` : stage.reason
+function failureOf(stage: Stage, failed: ReadonlySet<string>, rollsBack: boolean): string | undefined {
+  if (stage.kind === 'failed') return stage.next && !rollsBack ? `${stage.reason}. ${stage.next}` : stage.reason
   return failedDependency(stage, failed)
 }

@@ -157,6 +157,6 @@ function isLeftOver(view: StoreView, history: readonly Release[], { id, preStart
   const goesOn = step !== undefined && (step.state === 'waiting' || hasCompletedLate(view, step))
   if (release === history.at(-1) && release.state !== 'overtaken' && goesOn) return false
   const hasFailed = task !== undefined && hasEnded(task) && !(task.status.state === 'complete' && isLive(task))
-  // Its logs stay through a take-back, which follows at once.
+  // Its logs stay through an automatic rollback, which follows at once.
   return !hasFailed || history.slice(at + 1).some(({ cause }) => cause === 'deploy' || cause === 'rollback')
 }

@@ -34,7 +34,7 @@ export function removalOrder(
 ): RemovalOrder {
   const { view, release, services } = sight
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
-  // What a take-back removes has failed, and serves nobody.
+  // What an automatic rollback removes has failed, and serves nobody.
   if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {
     const removes = removals.some(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),

@@ -1,4 +1,4 @@
-// Decides to what a service returns when a release is taken back: to its last spec that has run well, or that a person has chosen. The
+// Decides to what a service returns when a release is rolled back: to its last spec that has run well, or that a person has chosen. The
 // stack's last good release does not say it, because a hotfix makes no good release while another service is down.
 
 import type { Release, Revision, Service } from '../../api/objects.ts'

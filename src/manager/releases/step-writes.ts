@@ -90,7 +90,7 @@ function withdrawnMigrations(view: StoreView, service: Service): Transaction {
 }
 
 /**
- * A take-back has the rights of the moment of the request. So the release of a user who loses his rights fails, and is still taken back.
+ * An automatic rollback has the rights of the moment of the request. So the release of a user who loses his rights fails, and is still taken back.
  * @throws {CodedError} FORBIDDEN if the user has no access any more
  */
 export function actingRights(view: StoreView, { asker, cause }: Release, wallMs: number): Rights {

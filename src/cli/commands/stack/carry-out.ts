@@ -21,7 +21,7 @@ import { plannedFilters } from './stack-objects.ts'
 
 export interface CarryOutOptions extends ServiceOptions {
   /** If a step is refused, the objects that earlier steps have created are removed. */
-  readonly takesBack?: boolean
+  readonly undoesOnRefusal?: boolean
 }
 
 /**
@@ -51,7 +51,7 @@ export async function carryOut(
       deployed.push({ id, name, before: before.find(({ ID }) => ID === id)?.Spec })
     }
   } catch (error) {
-    if (options.takesBack && isRefusal(error))
+    if (options.undoesOnRefusal && isRefusal(error))
       await created.remove(({ kind }) =>
         kind === 'service' && isChanged ? 'an updated service may need it' : undefined,
       )

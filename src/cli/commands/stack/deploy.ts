@@ -67,7 +67,7 @@ export async function deployStack(context: Context, flags: Flags, operands: read
   for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
   await prepared.sendImages()
   if (releases) return await deployRelease(context, releases, prepared, choice)
-  const deployed = await carryOut(context, client, desired, plan, { ...choice, takesBack: true })
+  const deployed = await carryOut(context, client, desired, plan, { ...choice, undoesOnRefusal: true })
   if (!choice.detach) await waitForServices(context, stack, deployed, choice)
   await removeSurplus(context, client, plan)
 }

@@ -1,4 +1,4 @@
-// `/swarmd/stacks/{name}/releases` and `/swarmd/stacks/{name}/rollback`: deploys a stack, takes it back, and shows its history.
+// `/swarmd/stacks/{name}/releases` and `/swarmd/stacks/{name}/rollback`: deploys a stack, rolls it back, and shows its history.
 
 import { createHash } from 'node:crypto'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'

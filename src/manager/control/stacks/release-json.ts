@@ -42,7 +42,7 @@ export function releaseJson(view: StoreView, stack: string, input: string, withS
 
 function outline(view: StoreView, release: Release, next: Release | undefined): ReleaseJson {
   const { id, stack, number, cause, restores, user, message, meta, endedAt, state, reason } = release
-  const isTakenBack = next?.cause === 'take-back' && next.number === number + 1
+  const isRolledBack = next?.cause === 'take-back' && next.number === number + 1
   return {
     ID: id,
     Stack: stack,
@@ -57,7 +57,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
     State: state === 'live' && next ? 'superseded' : state,
     ...(reason && { Reason: reason }),
     RollbackOnFailure: release.rollsBackOnFailure,
-    ...(isTakenBack && { TakenBackBy: next.number }),
+    ...(isRolledBack && { TakenBackBy: next.number }),
     Steps: release.steps.map((step) => stepJson(view, stack, step)),
     ...(state === 'live' && release.cleanUp?.length && { CleanUp: cleanUpJson(view, release.cleanUp) }),
   }

@@ -65,7 +65,7 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
   const failure = await failureText(context, watched, options.timeoutMs)
   if (release.TakenBackBy === undefined) throw new CliError(failure)
   context.stderr.write(`${shortMessage(failure)}\n`)
-  throw new CliError(await followTakeBack(context, release.TakenBackBy, options))
+  throw new CliError(await followAutomaticRollback(context, release.TakenBackBy, options))
 }
 
 /** The services may have failed since their release. */
@@ -92,7 +92,7 @@ function requirePerson(context: Context, message: string): void {
   if (!context.stdout.isTTY || context.environment.CI) throw new CliError(message, INTERRUPTED_EXIT_CODE)
 }
 
-async function followTakeBack(context: Context, number: number, options: Awaiting): Promise<string> {
+async function followAutomaticRollback(context: Context, number: number, options: Awaiting): Promise<string> {
   const { releases, watch, detach } = options
   const stored = await watch.find(number)
   if (!stored) return `Release ${number}, which takes it back, is gone.`
@@ -112,7 +112,7 @@ async function followTakeBack(context: Context, number: number, options: Awaitin
   return [await failureText(context, watched, 0), end, ...note].join('\n')
 }
 
-/** A take-back lets a migration finish. */
+/** An automatic rollback lets a migration finish. */
 async function runningJobs(context: Context, { Stack }: ReleaseJson): Promise<readonly string[]> {
   const client = await context.client()
   const filters = plannedFilters(Stack)

@@ -97,7 +97,7 @@ export class ReleaseWatch {
     const display = this.#options.quiet ? undefined : new ProgressDisplay(stdout)
     const progress = new ReleaseProgress()
     const interrupted = this.#context.interrupted()
-    // At the timeout the leader takes such a release back, and the user wants to know the result.
+    // At the timeout the leader rolls such a release back, and the user wants to know the result.
     const isAwaited = first.RollbackOnFailure || first.Cause === 'take-back'
     const endMs = this.timeoutMs > 0 && !isAwaited ? clock.nowMs() + this.timeoutMs : Number.POSITIVE_INFINITY
     for (let release = first; ; ) {

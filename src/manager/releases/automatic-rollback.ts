@@ -1,4 +1,4 @@
-// Takes a failed release back. Only the services that it names can change, and a scale that people or an autoscaler have chosen stays.
+// Rolls a failed release back. Only the services that it names can change, and a scale that people or an autoscaler have chosen stays.
 
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -15,7 +15,12 @@ import { returnPoint, withScale } from './return-point.ts'
 const MAX_NAMED = 3
 
 /** One transaction ends the failed release and stores the next one. @param base from `returnBase` */
-export function takeBack(view: StoreView, failed: Release, base: Release, context: ReconcileContext): Decision {
+export function startAutomaticRollback(
+  view: StoreView,
+  failed: Release,
+  base: Release,
+  context: ReconcileContext,
+): Decision {
   const { stack, number, user, asker, isDetached } = failed
   const named = new Set(failed.steps.flatMap((step) => (isHotfixed(view, failed, step) ? [] : step.service)))
   const revisions = new Map([...returnPoints(view, failed, base)].filter(([name]) => named.has(name)))
