@@ -42,7 +42,7 @@ export const LEVELS = {
   people: 9,
   /** durations such as `7d` in labels */
   days: 9,
-  /** An older leader would not carry out a release. */
+  /** An older leader would not apply a release. */
   releases: 10,
   /** An older leader or worker would start a service without its hooks. */
   hooks: 10,

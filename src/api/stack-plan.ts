@@ -119,7 +119,7 @@ export interface StackPlan {
   readonly Missing: readonly string[]
   /** about labels without effect: `service st_web: label … has no effect` */
   readonly Warnings?: readonly string[]
-  /** All existing objects that the plan depends on. If one of them has changed, the plan must not be carried out. */
+  /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */
   readonly Base: readonly BaseObject[]
 }
 

@@ -1,4 +1,4 @@
-// Carries out the leader's orders about images (api/images/orders.ts) with this node's engine.
+// Executes the leader's orders about images (api/images/orders.ts) with this node's engine.
 
 import { addAbortSignal, PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'

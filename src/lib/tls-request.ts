@@ -46,7 +46,7 @@ export type PeerResponse =
 /**
  * Sends one request over a new connection.
  * @throws {CodedError} the errors of `connectTls`; CONNECTION_LOST if the connection ended before the response, so that it is unknown
- *   whether the request was carried out
+ *   whether the request was executed
  */
 export async function requestOverTls(
   options: { readonly address: string; readonly trust: Trust; readonly clock: Clock } & PeerRequest,

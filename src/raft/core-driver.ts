@@ -1,4 +1,4 @@
-// Carries out the core's Ready batches in the order that core-types.ts requires: sends messages, writes to disk, and
+// Processes the core's Ready batches in the order that core-types.ts requires: sends messages, writes to disk, and
 // queues committed entries to be applied.
 
 import type { Clock, Timer } from '../lib/clock.ts'
@@ -65,7 +65,7 @@ export class CoreDriver {
     this.schedule()
   }
 
-  /** Carries out all pending batches. */
+  /** Processes all pending batches. */
   work(): void {
     this.#pump?.cancel()
     this.#pump = undefined

@@ -1,5 +1,5 @@
 // The deterministic Raft core, without clock, disk and network. The driver passes in ticks, messages and requests,
-// carries out the Ready batches that the core returns, and reports what is written and applied. All log entries since
+// processes the Ready batches that the core returns, and reports what is written and applied. All log entries since
 // the last compaction are in memory, so the driver must compact the log before it grows too large
 // (`status().logBytes`). See docs/design/raft.md.
 
@@ -194,7 +194,7 @@ export class RaftCore {
   }
 
   /**
-   * The next batch of work; undefined if there is none. Call this after each input, and carry out every returned batch.
+   * The next batch of work; undefined if there is none. Call this after each input, and process every returned batch.
    */
   ready(): Ready | undefined {
     if (this.#leadership) this.#leadership.flush()

@@ -1,5 +1,5 @@
 // The interface to a container engine. DockerExecutor (docker/) uses a real engine, SimulatedExecutor a simulated one on virtual time; both
-// pass test/worker/executor-conformance.ts. An executor decides nothing: it carries out single steps of a task and reports what it
+// pass test/worker/executor-conformance.ts. An executor decides nothing: it runs single steps of a task and reports what it
 // observes.
 
 import type { HookPhase } from '../api/hooks/task-hooks.ts'

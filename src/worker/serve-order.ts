@@ -1,4 +1,4 @@
-// Carries out one order of the leader, and answers on its tunnel.
+// Executes one order of the leader, and answers on its tunnel.
 
 import type { Duplex } from 'node:stream'
 import type { FetchOrder } from '../api/images/next-image.ts'
@@ -11,7 +11,7 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { Scope } from '../lib/scope.ts'
 import type { Executor } from './executor.ts'
 import type { NodeLinks } from './links/node-links.ts'
-import { carryOutVolumeOrder, type NodeVolumes, unknownOrder } from './volumes/node-volumes.ts'
+import { applyVolumeOrder, type NodeVolumes, unknownOrder } from './volumes/node-volumes.ts'
 
 export type NodeImages = (order: ImageOrder, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
 
@@ -37,7 +37,7 @@ export async function serveOrder(
     let link: Duplex | undefined
     try {
       link = 'link' in order && order.link !== undefined ? known(parts.links).take(order.link) : undefined
-      tunnel.sendNote({ kind: 'done', result: await carryOut(parts, order, tunnel, link ?? tunnel, running) })
+      tunnel.sendNote({ kind: 'done', result: await apply(parts, order, tunnel, link ?? tunnel, running) })
     } catch (error) {
       // After an abort, the closed tunnel tells the leader to try again. The other node must not take part of the bytes for all.
       if (running.aborted) return
@@ -55,7 +55,7 @@ export async function serveOrder(
   await scope.close()
 }
 
-function carryOut(
+function apply(
   { volumes, images, executor, links }: OrderParts,
   order: NodeOrder,
   tunnel: Tunnel,
@@ -66,7 +66,7 @@ function carryOut(
   if (order.kind === 'fetch-image') return fetchImage(known(executor), order, signal)
   if (order.kind === 'list-image' || order.kind === 'send-image' || order.kind === 'load-image')
     return known(images)(order, bytes, signal)
-  return carryOutVolumeOrder(known(volumes), order, tunnel, bytes, signal)
+  return applyVolumeOrder(known(volumes), order, tunnel, bytes, signal)
 }
 
 async function fetchImage(

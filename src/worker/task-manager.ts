@@ -1,4 +1,4 @@
-// Keeps each task's container in the state that the managers want: asks nextStep, lets the executor carry out the step, reports the
+// Keeps each task's container in the state that the managers want: asks nextStep, lets the executor run the step, reports the
 // status, and repeats this whenever the assignment or the container changes. Each task has one step at a time.
 
 import { isDeepStrictEqual } from 'node:util'

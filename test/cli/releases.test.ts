@@ -1,4 +1,4 @@
-// `stack deploy`, `history`, `inspect`, `diff` and `rollback` against a leader that carries releases out.
+// `stack deploy`, `history`, `inspect`, `diff` and `rollback` against a leader that applies releases.
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
 import { writeFileSync } from 'node:fs'

@@ -280,7 +280,7 @@ Release 1 is running, and would be overtaken.
   })
 })
 
-t.test('a saved plan is carried out unchanged, or refused if the cluster has changed', async (t) => {
+t.test('a saved plan is applied unchanged, or refused if the cluster has changed', async (t) => {
   const served = await serve(t)
   served.write('s.txt', 'secret')
   const file = join(served.folder, 'plan.json')

@@ -30,7 +30,7 @@ const server = createServer((request, response) => {
 await once(server.listen(0, '127.0.0.1'), 'listening')
 t.teardown(() => server.close().closeAllConnections())
 const { port } = server.address() as AddressInfo
-const carryOut = imageOrders(new Engine({ kind: 'tcp', host: '127.0.0.1', port }, new SystemClock()))
+const apply = imageOrders(new Engine({ kind: 'tcp', host: '127.0.0.1', port }, new SystemClock()))
 
 for (const order of ORDERS) {
   t.test(`${order.kind} fails after an abort, also if its link has closed first`, async (t) => {
@@ -40,7 +40,7 @@ for (const order of ORDERS) {
         const [link, abort] = [new PassThrough().on('error', () => {}), new AbortController()]
         if (order.kind === 'load-image') link.write(archive)
         else link.resume()
-        const outcome = carryOut(order, link, abort.signal).then(
+        const outcome = apply(order, link, abort.signal).then(
           () => 'done',
           () => 'failed',
         )

@@ -1,4 +1,4 @@
-// Rebalancing: which moves are useful (pure), how they are carried out without losing replicas, also with elections and failures, and
+// Rebalancing: which moves are useful (pure), how they are applied without losing replicas, also with elections and failures, and
 // automatic rebalancing when a node joins or returns.
 
 import t, { type Test } from 'tap'
@@ -247,7 +247,7 @@ t.test('invalid requests are refused with a reason', async (t) => {
   await cluster.stop()
 })
 
-// ---- how moves are carried out ----
+// ---- how moves are applied ----
 
 t.test('moves happen one after another: the new task runs before the old one stops, and is monitored', async (t) => {
   const cluster = await crowded(9)

@@ -1,4 +1,4 @@
-// The leader carries out releases, rolls them back, records changes from outside, and keeps the history short.
+// The leader applies releases, rolls them back, records changes from outside, and keeps the history short.
 
 import t from 'tap'
 import type { Release } from '../../src/api/objects.ts'

@@ -128,7 +128,7 @@ export class SimMember {
     return this.#disk.freeze()
   }
 
-  /** Passes an input to the core and carries out the results; does nothing while the member is down. */
+  /** Passes an input to the core and processes the results; does nothing while the member is down. */
   input(act: (core: RaftCore) => void): void {
     if (!this.#core) return
     act(this.#core)

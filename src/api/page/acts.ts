@@ -1,4 +1,4 @@
-// What the page can do. `swarmctl ui` carries out an act by running its command, so the command that the page shows is what happens.
+// What the page can do. `swarmctl ui` executes an act by running its command, so the command that the page shows is what happens.
 
 import type { Action } from '../people/rights.ts'
 
@@ -7,7 +7,7 @@ export type Act =
   | { readonly kind: 'restart' | 'roll-back' | 'run-job'; readonly service: string }
   | { readonly kind: 'roll-back-stack'; readonly stack: string; readonly release: number }
   | { readonly kind: 'drain' | 'activate'; readonly node: string }
-  /** `file` is the text of a Compose file. `deploy` carries out the plan that `plan` has shown for the same fields, or fails. */
+  /** `file` is the text of a Compose file. `deploy` executes the plan that `plan` has shown for the same fields, or fails. */
   | ({ readonly kind: 'plan' | 'deploy'; readonly stack: string; readonly file: string } & PlanChoices)
 
 /** The flags of `stack plan` for each choice. */

@@ -1,5 +1,5 @@
 // Converts a service of a Compose file to the same ServiceSpec that `docker stack deploy` sends. The references to
-// secrets and configs have only names; stack/carry-out.ts adds the ids.
+// secrets and configs have only names; stack/apply-plan.ts adds the ids.
 
 import type {
   ConfigReference,

@@ -1,4 +1,4 @@
-// Carries out the page's acts. Each one is a process of swarmctl, so it does what the same command does in a terminal.
+// Executes the page's acts. Each one is a process of swarmctl, so it does what the same command does in a terminal.
 
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'

@@ -1,4 +1,4 @@
-// Carries out one ACME order (RFC 8555 §7.4), from whichever state it is in. swarmd imports this file, and with it the
+// Executes one ACME order (RFC 8555 §7.4), from whichever state it is in. swarmd imports this file, and with it the
 // library, only for its first order.
 
 import { execFile } from 'node:child_process'

@@ -14,7 +14,7 @@ import { movableTasks, obstacleOf } from './rebalance-rules.ts'
 const MAX_MOVES = 1_000
 
 export interface PlanRequest {
-  /** sorted by id, because the moves are carried out in this order */
+  /** sorted by id, because the moves are applied in this order */
   readonly services: readonly Service[]
   /** ids of the target nodes; empty: any node */
   readonly onto: readonly string[]

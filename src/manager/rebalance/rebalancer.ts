@@ -1,4 +1,4 @@
-// Carries out rebalancings: starts moves up to the limit of simultaneous moves, and ends a rebalancing when no move
+// Applies rebalancings: starts moves up to the limit of simultaneous moves, and ends a rebalancing when no move
 // improves the distribution or a move has failed. A move creates a new task in the same slot on another node. With
 // start-first, the old task runs on until the new task runs, and with stop-first until it is prepared. The orchestrator then stops the old task. If the
 // rebalancing is stopped before that, the orchestrator stops the new task. All state is in the store. The controller

@@ -1,4 +1,4 @@
-// Carries out the newest release of each stack, records what was changed without one, and keeps the history short. The keys are names of
+// Applies the newest release of each stack, records what was changed without one, and keeps the history short. The keys are names of
 // stacks.
 
 import { hasFeature } from '../../api/feature-levels.ts'
@@ -8,7 +8,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../tasks/slots.ts'
-import { carryOut } from './carry-out.ts'
+import { applyRelease } from './apply-release.ts'
 import { cleanUpRelease } from './clean-up.ts'
 import { nextTransaction } from './new-release.ts'
 import { outsideChanges, recordOf } from './outside-changes.ts'
@@ -72,7 +72,7 @@ export class ReleaseController implements Controller {
     const parts = [
       () => this.#record(view, stack, context),
       () => removeLeftovers(view, stack),
-      () => this.#carryOut(view, stack, context),
+      () => this.#apply(view, stack, context),
       () => trimHistory(view, stack, context.nowMs),
       () => cleanUpRelease(view, stack, context),
     ]
@@ -86,7 +86,7 @@ export class ReleaseController implements Controller {
     return { transactions: [], requeueAtMs }
   }
 
-  #carryOut(view: StoreView, stack: string, context: ReconcileContext): Decision {
+  #apply(view: StoreView, stack: string, context: ReconcileContext): Decision {
     const newest = view.releasesOf(stack).at(-1)
     // A change from outside ends the hope that a failed release recovers.
     const mayRecover = newest?.state === 'failed' && !this.#unrecorded.has(stack)
@@ -97,7 +97,7 @@ export class ReleaseController implements Controller {
     const known = this.#watches.get(stack)
     const watches = known?.releaseId === newest.id ? known : new StepWatches(newest.id)
     this.#watches.set(stack, watches)
-    return carryOut(view, newest, watches, context)
+    return applyRelease(view, newest, watches, context)
   }
 
   #record(view: StoreView, stack: string, context: ReconcileContext): Decision {

@@ -1,4 +1,4 @@
-// Tells which update or rollback the updater is carrying out. Each belongs to one version of the service's spec.
+// Tells which update or rollback the updater is executing. Each belongs to one version of the service's spec.
 
 import type { Service, UpdateProgress } from '../../api/objects.ts'
 import type { UpdateState } from '../../api/spec.ts'

@@ -1,4 +1,4 @@
-// Carries out the steps that need nodes, and stores their results. A record may change during a job, so each result is checked against the
+// Executes the steps that need nodes, and stores their results. A record may change during a job, so each result is checked against the
 // current records before it is stored.
 
 import { LEVELS } from '../../api/feature-levels.ts'

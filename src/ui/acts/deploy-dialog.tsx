@@ -1,4 +1,4 @@
-// Deploys a Compose file after its plan. Any edit discards the plan, so the user has always seen what is carried out.
+// Deploys a Compose file after its plan. Any edit discards the plan, so the user has always seen what is applied.
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'

@@ -1,4 +1,4 @@
-// The interface to a node's volumes, and the code that carries out the leader's orders with it. EngineVolumes uses a real engine and disk;
+// The interface to a node's volumes, and the code that executes the leader's orders with it. EngineVolumes uses a real engine and disk;
 // the simulator has its own. api/volumes/orders.ts says what each order does.
 
 import type { Duplex } from 'node:stream'
@@ -59,7 +59,7 @@ export function unknownOrder(): CodedError {
 }
 
 /** @param bytes leads to the other node of a transfer */
-export function carryOutVolumeOrder(
+export function applyVolumeOrder(
   volumes: NodeVolumes,
   order: VolumeOrder,
   tunnel: Tunnel,

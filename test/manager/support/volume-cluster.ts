@@ -98,7 +98,7 @@ export function step(c: SmallCluster, volume: Volume = record(c)): VolumeStep {
   return nextVolumeStep(c.store, groupOf(c.store, volume), { nowMs: c.clock.wallMs(), random })
 }
 
-/** Carries out the steps of all volumes that need no node. */
+/** Executes the steps of all volumes that need no node. */
 export async function keep(c: SmallCluster): Promise<void> {
   for (;;) {
     const next = c.store

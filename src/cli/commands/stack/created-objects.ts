@@ -34,7 +34,7 @@ export class CreatedObjects {
     this.#objects.push(object)
   }
 
-  /** Carries out the plan's steps for networks, secrets and configs, except removals. */
+  /** Applies the plan's steps for networks, secrets and configs, except removals. */
   async create(desired: DesiredStack, { Actions }: StackPlan): Promise<void> {
     for (const action of Actions) {
       if (action.Action === 'remove' || action.Action === 'none') continue

@@ -1,5 +1,5 @@
 // `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
-// leader carries out. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
+// leader applies. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
 import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
@@ -15,8 +15,8 @@ import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { applyPlan, removeSurplus } from './apply-plan.ts'
 import { buildImages, buildPlannedImages, modelToDeploy } from './builds.ts'
-import { carryOut, removeSurplus } from './carry-out.ts'
 import { checkImages, readCompose } from './compose-input.ts'
 import {
   type DesiredStack,
@@ -67,7 +67,7 @@ export async function deployStack(context: Context, flags: Flags, operands: read
   for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
   await prepared.sendImages()
   if (releases) return await deployRelease(context, releases, prepared, choice)
-  const deployed = await carryOut(context, client, desired, plan, { ...choice, undoesOnRefusal: true })
+  const deployed = await applyPlan(context, client, desired, plan, { ...choice, undoesOnRefusal: true })
   if (!choice.detach) await waitForServices(context, stack, deployed, choice)
   await removeSurplus(context, client, plan)
 }

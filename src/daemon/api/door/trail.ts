@@ -83,8 +83,8 @@ export class Trail {
   }
 
   /**
-   * Records the request before it is carried out.
-   * @throws {CodedError} UNAVAILABLE without a quorum; the request must then not be carried out
+   * Records the request before it is executed.
+   * @throws {CodedError} UNAVAILABLE without a quorum; the request must then not be executed
    */
   async commit(): Promise<void> {
     await this.#options.recorder.commit(this.#record(), this.#ownId())

@@ -391,7 +391,7 @@ async function connectTo(server: Server, network: string, body: JsonObject): Pro
   return server.engine.post(path, body)
 }
 
-/** Sends the engine's answer to the client. @returns whether the engine has carried out the request */
+/** Sends the engine's answer to the client. @returns whether the engine has executed the request */
 function passOn(call: Call, { status, body }: EngineAnswer): boolean {
   if (status === 201) sendJsonText(call, status, body.trim())
   else if (status === 200) sendEmpty(call, status)

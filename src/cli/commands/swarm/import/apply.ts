@@ -12,7 +12,7 @@ import type { Flags } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { readBytes } from '../../../line/text-file.ts'
 import { confirm } from '../../confirm.ts'
-import { carryOut, removeSurplus } from '../../stack/carry-out.ts'
+import { applyPlan, removeSurplus } from '../../stack/apply-plan.ts'
 import { wantedStack } from '../../stack/desired-stack.ts'
 import { makePlan } from '../../stack/make-plan.ts'
 import { hasChanges, planText } from '../../stack/plan-text.ts'
@@ -73,8 +73,8 @@ export async function applyImport(context: Context, flags: Flags, path: string):
     writeList(context, 'Services with data', work.data.notes)
   }
   const { data, desired, plan, settings } = work
-  for (const setting of settings) await setting.carryOut(context, client)
-  const deployed = await carryOut(context, client, desired, withoutEqualServices(plan), {
+  for (const setting of settings) await setting.apply(context, client)
+  const deployed = await applyPlan(context, client, desired, withoutEqualServices(plan), {
     sendAuth: flags.on('with-registry-auth'),
     warnings: new Map(),
   })

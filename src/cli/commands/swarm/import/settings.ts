@@ -13,7 +13,7 @@ import type { SwarmFile } from './swarm-file.ts'
 
 export interface SettingChange {
   readonly action: ShownAction
-  carryOut(context: Context, client: ApiClient): Promise<void>
+  apply(context: Context, client: ApiClient): Promise<void>
 }
 
 export function settingChanges(
@@ -34,7 +34,7 @@ function swarmChange(wanted: SwarmSpec | undefined, swarm: SwarmJson): readonly 
   return [
     {
       action: { Kind: 'swarm', Name: swarm.Spec.Name ?? 'default', Action: 'update', Changes },
-      carryOut: async (context, client) => {
+      apply: async (context, client) => {
         context.stdout.write('Updating the settings of the swarm\n')
         await updateSwarm(client, ({ Spec }) => withSettings(Spec, wanted))
       },
@@ -72,7 +72,7 @@ function nodeChange({ nodes }: SwarmFile, node: NodeJson): readonly SettingChang
   return [
     {
       action: { Kind: 'node', Name: host, Action: 'update', Changes },
-      carryOut: async (context, client) => {
+      apply: async (context, client) => {
         context.stdout.write(`Updating node ${host}\n`)
         const { Spec, Version } = await client.json<NodeJson>('GET', `/nodes/${node.ID}`)
         await client.text('POST', `/nodes/${node.ID}/update`, {

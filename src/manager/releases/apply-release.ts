@@ -1,4 +1,4 @@
-// Carries out a release: applies its steps, stores their progress, ends it, and rolls it back if it has failed.
+// Applies a release: runs its steps, stores their progress, ends it, and rolls it back if it has failed.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Release } from '../../api/objects.ts'
@@ -23,7 +23,12 @@ const REST_MS_PER_STEP = 1
 const REASON_CHARACTERS = { each: 1_000, all: 100_000 }
 
 /** @param release the newest of its stack. If it has failed, it goes on as soon as its failed services have recovered. */
-export function carryOut(view: StoreView, release: Release, watches: StepWatches, context: ReconcileContext): Decision {
+export function applyRelease(
+  view: StoreView,
+  release: Release,
+  watches: StepWatches,
+  context: ReconcileContext,
+): Decision {
   const { nowMs } = context
   const isRunning = release.state === 'running'
   const target = release.rollsBackOnFailure ? returnBase(view.releasesOf(release.stack)) : undefined

@@ -1,4 +1,4 @@
-// Carries out a plan request by request, as Docker's client does: for imports, Docker Engines and clusters without releases.
+// Applies a plan request by request, as Docker's client does: for imports, Docker Engines and clusters without releases.
 
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
@@ -19,21 +19,21 @@ import { removeEach, tryToRemove } from './remove-objects.ts'
 import type { Deployed } from './service-wait.ts'
 import { plannedFilters } from './stack-objects.ts'
 
-export interface CarryOutOptions extends ServiceOptions {
+export interface ApplyPlanOptions extends ServiceOptions {
   /** If a step is refused, the objects that earlier steps have created are removed. */
   readonly undoesOnRefusal?: boolean
 }
 
 /**
- * Carries out all steps except the removal of unused networks, secrets and configs, which `removeSurplus` does later.
+ * Applies all steps except the removal of unused networks, secrets and configs, which `removeSurplus` does later.
  * @returns the services to wait for
  */
-export async function carryOut(
+export async function applyPlan(
   context: Context,
   client: ApiClient,
   desired: DesiredStack,
   plan: StackPlan,
-  options: CarryOutOptions,
+  options: ApplyPlanOptions,
 ): Promise<readonly Deployed[]> {
   const surplus = plan.Actions.filter(({ Kind, Action }) => Kind === 'service' && Action === 'remove')
   await removeEach(context, client, surplus.map(removal).toSorted(byName))
