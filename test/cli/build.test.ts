@@ -11,8 +11,8 @@ import { writeConfig } from '../../src/cli/compose/write-config.ts'
 import { recipeOf } from '../../src/cli/images/build-service.ts'
 import { modelForBuilds } from '../../src/cli/images/build-stack.ts'
 import { findBuilder } from '../../src/cli/images/builder.ts'
-import type { Scope } from '../../src/manager/people/rules/breach.ts'
-import { imageBreaches } from '../../src/manager/people/rules/container-rules.ts'
+import { imageViolations } from '../../src/manager/people/rules/container-rules.ts'
+import type { Scope } from '../../src/manager/people/rules/violation.ts'
 
 const load = (texts: readonly string[], { isBuilding = true, directory = '/project' } = {}) =>
   loadCompose(
@@ -138,7 +138,7 @@ t.test('every stack has valid names of its own, and a deployer runs no other sta
     const name = builtImageName(built)
     t.ok(isImageReference(name))
     t.same(parseBuiltImage(name), built)
-    const refused = (image: string): boolean => imageBreaches(image, { stack: 'shop' } as Scope).length > 0
+    const refused = (image: string): boolean => imageViolations(image, { stack: 'shop' } as Scope).length > 0
     t.same([refused(name), refused(`docker.io/${name}`)], [stack !== 'shop', true], stack)
   }
 })

@@ -5,8 +5,8 @@ import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
 import { secretRequest } from '../../src/manager/dispatcher/secret-request.ts'
-import { isLocking, scopeOf } from '../../src/manager/people/rules/breach.ts'
-import { serviceBreaches } from '../../src/manager/people/rules/service-rules.ts'
+import { serviceViolations } from '../../src/manager/people/rules/service-rules.ts'
+import { isLocking, scopeOf } from '../../src/manager/people/rules/violation.ts'
 import { withoutValues } from '../../src/manager/people/shown-texts.ts'
 import { updatedService } from '../../src/manager/specs/service-changes.ts'
 import { aNetwork, aSecret, aService } from '../support/objects.ts'
@@ -313,14 +313,14 @@ t.test('a privileged step needs host access, and locks its service for deployers
   const shop = await ReleasedStack.start(t)
   const spec = stepped('shop_web', 'ok', {}, [{ privileged: true }])
   await t.rejects(shop.submit([spec]), /forbids services access to the nodes/)
-  const breaches = (one: ServiceSpec) => serviceBreaches(one, scopeOf(shop.cluster.store, 'shop')).map(isLocking)
-  t.same([breaches(spec), breaches(stepped('shop_web', 'ok'))], [[true], []])
+  const violations = (one: ServiceSpec) => serviceViolations(one, scopeOf(shop.cluster.store, 'shop')).map(isLocking)
+  t.same([violations(spec), violations(stepped('shop_web', 'ok'))], [[true], []])
 })
 
 t.test('a deployer’s step may not run the built image of another stack', async (t) => {
   const { store } = (await ReleasedStack.start(t)).cluster
   const rules = (image: string) =>
-    serviceBreaches(stepped('shop_web', 'ok', {}, [{ image }]), scopeOf(store, 'shop')).map(({ rule }) => rule)
+    serviceViolations(stepped('shop_web', 'ok', {}, [{ image }]), scopeOf(store, 'shop')).map(({ rule }) => rule)
   t.same([rules('swarmctl.invalid/blog/web:1'), rules('swarmctl.invalid/shop/web:1')], [['image'], []])
 })
 

@@ -13,11 +13,11 @@ import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { judgeHistory } from './judge-history.ts'
 import { requireAction } from './require-action.ts'
-import { type Breach, breachKey, forbidden, isLocking, type Scope, scopeOf } from './rules/breach.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
-import { networkBreaches, payloadBreaches } from './rules/object-rules.ts'
-import { serviceBreaches } from './rules/service-rules.ts'
+import { networkViolations, payloadViolations } from './rules/object-rules.ts'
+import { serviceViolations } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
+import { forbidden, isLocking, type Scope, scopeOf, type Violation, violationKey } from './rules/violation.ts'
 import { DEPLOYMENT, type Deployed, updateOf } from './update-of.ts'
 
 export interface Asker {
@@ -86,13 +86,13 @@ export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, store
   if (update.kind === 'scale or restart') return
 
   const scope = scopeOf(view, stack ?? '')
-  const breaches = breachesOf(wanted, scope)
-  const before = stored && breaches.length > 0 ? breachesOf(stored, scope) : []
-  const added = without(breaches, before)
+  const violations = violationsOf(wanted, scope)
+  const before = stored && violations.length > 0 ? violationsOf(stored, scope) : []
+  const added = without(violations, before)
   if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
-  const lock = breaches.find(isLocking)
+  const lock = violations.find(isLocking)
   // An admin's label may limit what locks the service, as the role of a Docker socket does.
-  const losesLimit = without(before, breaches).some(({ rule }) => rule === 'label')
+  const losesLimit = without(before, violations).some(({ rule }) => rule === 'label')
   if (lock && (update.kind === 'deploy' || losesLimit))
     throw forbidden(wanted, lock, {
       consequence:
@@ -145,25 +145,25 @@ function usersOf(view: StoreView, object: StackObject): readonly (string | undef
   }
 }
 
-function breachesOf(wanted: Wanted, scope: Scope): readonly Breach[] {
+function violationsOf(wanted: Wanted, scope: Scope): readonly Violation[] {
   switch (wanted.kind) {
     case 'service':
-      return serviceBreaches(wanted.spec, scope)
+      return serviceViolations(wanted.spec, scope)
     case 'network':
-      return networkBreaches(wanted.spec, scope)
+      return networkViolations(wanted.spec, scope)
     case 'secret':
     case 'config':
-      return payloadBreaches(wanted.kind, wanted.spec, scope)
+      return payloadViolations(wanted.kind, wanted.spec, scope)
   }
 }
 
-function without(breaches: readonly Breach[], others: readonly Breach[]): readonly Breach[] {
-  const keys = new Set(others.map(breachKey))
-  return breaches.filter((breach) => !keys.has(breachKey(breach)))
+function without(violations: readonly Violation[], others: readonly Violation[]): readonly Violation[] {
+  const keys = new Set(others.map(violationKey))
+  return violations.filter((violation) => !keys.has(violationKey(violation)))
 }
 
 /** One command for all that an exception can allow spares the admin a round for each. */
-function withAllFlags(first: Breach, all: readonly Breach[]): Breach {
+function withAllFlags(first: Violation, all: readonly Violation[]): Violation {
   const flags = [...new Set(all.flatMap(({ flag }) => flag ?? []))].slice(0, MAX_FLAGS)
   return first.flag ? { ...first, flag: flags.join(' ') } : first
 }

@@ -8,8 +8,8 @@ import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Asker } from './judge-change.ts'
 import { requireAction } from './require-action.ts'
-import { forbidden } from './rules/breach.ts'
 import { stackIn } from './rules/stack-names.ts'
+import { forbidden } from './rules/violation.ts'
 
 /**
  * @param view the whole store

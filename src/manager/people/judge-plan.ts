@@ -10,7 +10,7 @@ import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { withHiddenValues } from './hidden-values.ts'
 import { type Asker, judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'
-import { isAllowable } from './rules/breach.ts'
+import { isAllowable } from './rules/violation.ts'
 import { wholeView } from './scoped-view.ts'
 
 /**

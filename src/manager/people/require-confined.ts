@@ -2,9 +2,9 @@
 
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { forbidden, isLocking, scopeOf } from './rules/breach.ts'
-import { serviceBreaches } from './rules/service-rules.ts'
+import { serviceViolations } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
+import { forbidden, isLocking, scopeOf } from './rules/violation.ts'
 
 /**
  * Call this before a caller who is no admin runs a command in the task. It judges the task's own spec, which may be older than its service's.
@@ -14,8 +14,8 @@ import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
 export function requireConfined(view: StoreView, task: Task): void {
   const spec = { Name: task.serviceName, Labels: task.serviceLabels, TaskTemplate: task.spec }
   const stack = stackIn(spec)
-  const breach = stack === undefined ? OUTSIDE_STACKS : serviceBreaches(spec, scopeOf(view, stack)).find(isLocking)
-  if (!breach) return
+  const violation = stack === undefined ? OUTSIDE_STACKS : serviceViolations(spec, scopeOf(view, stack)).find(isLocking)
+  if (!violation) return
   const texts = { subject: `a task of ${task.serviceName}`, consequence: ', so a deployer may not run commands in it' }
-  throw forbidden({ kind: 'service', spec }, breach, texts)
+  throw forbidden({ kind: 'service', spec }, violation, texts)
 }

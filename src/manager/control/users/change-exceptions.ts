@@ -10,9 +10,9 @@ import { formatTime } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { routeTable } from '../../http/route-table.ts'
 import { EXCEPTION_KINDS, mapExceptions, portsOverlap, spelledExceptions, undermines } from '../../people/exceptions.ts'
-import { breachKey, isLocking, type Scope, scopeOf } from '../../people/rules/breach.ts'
-import { serviceBreaches } from '../../people/rules/service-rules.ts'
+import { serviceViolations } from '../../people/rules/service-rules.ts'
 import { stackIn } from '../../people/rules/stack-names.ts'
+import { isLocking, type Scope, scopeOf, violationKey } from '../../people/rules/violation.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
@@ -100,12 +100,12 @@ function stored({ view, clock, objectId }: ControlContext, name: string, excepti
 function remainingUses(before: Scope, after: Scope): readonly string[] {
   const services = after.view.list('service').filter(({ spec }) => stackIn(spec) === after.stack)
   return services.flatMap(({ spec }) => {
-    const known = new Set(serviceBreaches(spec, before).map(breachKey))
-    return serviceBreaches(spec, after)
-      .filter((breach) => !known.has(breachKey(breach)))
+    const known = new Set(serviceViolations(spec, before).map(violationKey))
+    return serviceViolations(spec, after)
+      .filter((violation) => !known.has(violationKey(violation)))
       .map(
-        (breach) =>
-          `service ${spec.Name} still ${breach.does}, until an update removes that${isLocking(breach) ? '; deployers cannot change anything else in it' : ''}`,
+        (violation) =>
+          `service ${spec.Name} still ${violation.does}, until an update removes that${isLocking(violation) ? '; deployers cannot change anything else in it' : ''}`,
       )
   })
 }

@@ -3,10 +3,10 @@
 import { builtPrefix, mayNameBuiltImage } from '../../../api/images/built-image.ts'
 import type { ContainerSpec, Labels, Privileges } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import type { Breach, Scope } from './breach.ts'
 import { ANY, type Fields, only } from './judge-fields.ts'
-import { mountBreaches } from './mount-rules.ts'
+import { mountViolations } from './mount-rules.ts'
 import { stackIn } from './stack-names.ts'
+import type { Scope, Violation } from './violation.ts'
 
 /** Every container has these, so adding one after `cap_drop: ALL` gains nothing. */
 const DEFAULT_CAPABILITY =
@@ -53,8 +53,8 @@ const PRIVILEGES: Fields<Privileges> = {
 }
 
 export const CONTAINER: Fields<ContainerSpec> = {
-  Image: imageBreaches,
-  Labels: labelBreaches,
+  Image: imageViolations,
+  Labels: labelViolations,
   Command: ANY,
   Args: ANY,
   Hostname: ANY,
@@ -66,7 +66,7 @@ export const CONTAINER: Fields<ContainerSpec> = {
   TTY: ANY,
   OpenStdin: ANY,
   ReadOnly: ANY,
-  Mounts: (mounts, scope) => mounts.flatMap((mount) => mountBreaches(mount, scope)),
+  Mounts: (mounts, scope) => mounts.flatMap((mount) => mountViolations(mount, scope)),
   StopSignal: ANY,
   StopGracePeriod: ANY,
   Healthcheck: { Test: ANY, Interval: ANY, Timeout: ANY, Retries: ANY, StartPeriod: ANY, StartInterval: ANY },
@@ -93,20 +93,20 @@ export const CONTAINER: Fields<ContainerSpec> = {
   OomScoreAdj: (score) => (score < 0 ? [{ rule: 'privileges', does: `lowers its OOM score to ${score}` }] : []),
 }
 
-export function imageBreaches(image: string, { stack }: Scope): readonly Breach[] {
+export function imageViolations(image: string, { stack }: Scope): readonly Violation[] {
   if (IMAGE_ID.test(image)) return [{ rule: 'image', does: `names its image by the id ${image}` }]
   const isForeign = mayNameBuiltImage(image) && !image.startsWith(builtPrefix(stack))
   return isForeign ? [{ rule: 'image', does: `uses the image ${image}, which was not built for its stack` }] : []
 }
 
-function labelBreaches(labels: Labels, { stack }: Scope): readonly Breach[] {
+function labelViolations(labels: Labels, { stack }: Scope): readonly Violation[] {
   return Object.entries(labels)
     .filter(([name, value]) => (name === STACK_LABEL ? value !== stack : RESERVED_LABEL.test(name)))
     .map(([name, detail]) => ({ rule: 'label', does: `gives its containers the label ${name}`, detail }))
 }
 
 /** The API itself refuses an id that names nothing. */
-function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => readonly Breach[] {
+function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => readonly Violation[] {
   return (id, { view, stack, exceptions }) => {
     const spec = view.get(kind, id)?.spec
     if (!spec || stackIn(spec) === stack || exceptions[`${kind}s`].includes(spec.Name ?? '')) return []

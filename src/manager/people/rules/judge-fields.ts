@@ -1,12 +1,12 @@
 // Walks a spec along a table that has a verdict for each of its fields, so that a new field does not compile until someone has judged it.
 
 import { isBlank } from '../../../api/spec-equality.ts'
-import type { Breach, Rule, Scope } from './breach.ts'
+import type { Rule, Scope, Violation } from './violation.ts'
 
 /** The verdict for a field whose every value stays inside the stack, or which the judge of the enclosing object reads. */
 export const ANY = 'any'
 
-type Judge<Value> = (value: Value, scope: Scope) => readonly Breach[]
+type Judge<Value> = (value: Value, scope: Scope) => readonly Violation[]
 
 /** Only a field without named fields of its own can be ANY. */
 type Verdict<Value> = Value extends readonly (infer Item)[]
@@ -23,15 +23,15 @@ export type Fields<Spec> = {
 
 type AnyVerdict = typeof ANY | Judge<unknown> | { readonly [name: string]: AnyVerdict }
 
-export function judgeFields<Spec>(fields: Fields<Spec>, spec: Spec, scope: Scope): readonly Breach[] {
+export function judgeFields<Spec>(fields: Fields<Spec>, spec: Spec, scope: Scope): readonly Violation[] {
   return judge(fields as AnyVerdict, spec, scope)
 }
 
-function judge(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Breach[] {
+function judge(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Violation[] {
   if (verdict === ANY) return []
   if (typeof verdict === 'function') return verdict(value, scope)
   if (Array.isArray(value)) return value.flatMap((item) => judge(verdict, item, scope))
-  return Object.entries(value ?? {}).flatMap(([name, field]): readonly Breach[] => {
+  return Object.entries(value ?? {}).flatMap(([name, field]): readonly Violation[] => {
     if (field === undefined || field === null) return []
     if (Object.hasOwn(verdict, name)) return judge(verdict[name]!, field, scope)
     return isBlank(field, name) ? [] : [{ rule: 'unknown-field', does: `has the field ${name}`, detail: field }]

@@ -7,10 +7,10 @@ import { roleFor } from '../../../api/settings/needs.ts'
 import type { Scope as SettingScope } from '../../../api/settings/setting.ts'
 import { settingOf } from '../../../api/settings/table.ts'
 import type { Labels } from '../../../api/spec.ts'
-import type { Breach } from './breach.ts'
+import type { Violation } from './violation.ts'
 
 /** An unknown label is for admins, because a later version may give it a meaning. */
-export function settingBreaches(scope: SettingScope, labels: Labels): readonly Breach[] {
+export function settingViolations(scope: SettingScope, labels: Labels): readonly Violation[] {
   return Object.entries(labels)
     .filter(([label, text]) => roleFor(scope, label, text) === 'admin')
     .map(([label, detail]) => ({

@@ -3,9 +3,9 @@
 import type { Driver, Labels, MountSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
-import type { Breach, Scope } from './breach.ts'
 import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
-import { settingBreaches } from './label-rules.ts'
+import { settingViolations } from './label-rules.ts'
+import type { Scope, Violation } from './violation.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 
@@ -25,7 +25,12 @@ const MOUNT: Fields<MountSpec> = {
     ReadOnlyForceRecursive: ANY,
   },
   // The engine keeps a subpath inside its volume, whatever links it finds there.
-  VolumeOptions: { NoCopy: ANY, Labels: volumeLabelBreaches, DriverConfig: { Name: ANY, Options: ANY }, Subpath: ANY },
+  VolumeOptions: {
+    NoCopy: ANY,
+    Labels: volumeLabelViolations,
+    DriverConfig: { Name: ANY, Options: ANY },
+    Subpath: ANY,
+  },
   ImageOptions: { Subpath: ANY },
   TmpfsOptions: {
     SizeBytes: ANY,
@@ -39,23 +44,23 @@ const MOUNT: Fields<MountSpec> = {
   ClusterOptions: ANY,
 }
 
-export function mountBreaches(mount: MountSpec, scope: Scope): readonly Breach[] {
+export function mountViolations(mount: MountSpec, scope: Scope): readonly Violation[] {
   return [
-    ...(mount.Type === 'bind' ? bindBreaches(mount, scope) : []),
-    ...driverBreaches(mount),
+    ...(mount.Type === 'bind' ? bindViolations(mount, scope) : []),
+    ...driverViolations(mount),
     ...judgeFields(MOUNT, mount, scope),
   ]
 }
 
 /** Only the allowed folder itself: whoever writes to it can turn any path below it into a link to `/`. */
-function bindBreaches({ Source = '', ReadOnly = false }: MountSpec, { exceptions }: Scope): readonly Breach[] {
+function bindViolations({ Source = '', ReadOnly = false }: MountSpec, { exceptions }: Scope): readonly Violation[] {
   if (allowsFolder(exceptions, Source, ReadOnly)) return []
   const folder = `${Source.replace(/(.)\/$/, '$1')}${ReadOnly ? READ_ONLY_SUFFIX : ''}`
   const flag = folderProblem(folder) === undefined ? `--folder ${folder}` : undefined
   return [{ rule: 'bind-mount', does: `binds ${folder} of its node`, flag }]
 }
 
-function driverBreaches({ Source, ReadOnly = false, VolumeOptions = {} }: MountSpec): readonly Breach[] {
+function driverViolations({ Source, ReadOnly = false, VolumeOptions = {} }: MountSpec): readonly Violation[] {
   const { DriverConfig: driver = {}, Subpath = '' } = VolumeOptions
   if (isPlain(driver)) return []
   const rule = isRemote(driver) ? 'remote-volume' : 'volume-driver'
@@ -73,7 +78,7 @@ export function isRemote({ Name, Options: { type = '', o = '' } = {} }: Driver =
 }
 
 /** A template could expand to a value that was never judged. */
-function volumeLabelBreaches(labels: Labels, scope: Scope): readonly Breach[] {
+function volumeLabelViolations(labels: Labels, scope: Scope): readonly Violation[] {
   const { [STACK_LABEL]: stack = scope.stack } = labels
   const templated = Object.entries(labels).filter(
     ([name, value]) => /^io\.swarmctl\./.test(name) && value.includes('{{'),
@@ -83,8 +88,8 @@ function volumeLabelBreaches(labels: Labels, scope: Scope): readonly Breach[] {
       ? []
       : [{ rule: 'foreign-volume', does: `gives a volume to the stack ${stack}` } as const]),
     ...templated.map(
-      ([name, detail]): Breach => ({ rule: 'label', does: `has a template in the label ${name}`, detail }),
+      ([name, detail]): Violation => ({ rule: 'label', does: `has a template in the label ${name}`, detail }),
     ),
-    ...settingBreaches('volume', labels),
+    ...settingViolations('volume', labels),
   ]
 }

@@ -6,20 +6,20 @@ import type { NetworkAttachmentConfig, ServiceSpec } from '../../../api/spec.ts'
 import { staticAddresses } from '../../../api/static-addresses.ts'
 import { groupBy } from '../../../lib/group-by.ts'
 import { findOptional } from '../../store/lookup.ts'
-import type { Breach, Scope } from './breach.ts'
 import { ANY, type Fields, only } from './judge-fields.ts'
 import { namePattern } from './name-pattern.ts'
 import { ownsName, stackIn } from './stack-names.ts'
+import type { Scope, Violation } from './violation.ts'
 
 export const ATTACHMENT: Fields<NetworkAttachmentConfig> = {
-  Target: targetBreaches,
+  Target: targetViolations,
   Aliases: ANY,
   Addresses: only('network-option', 'chooses the addresses of its tasks'),
   DriverOpts: only('network-option', 'gives options to a network driver'),
 }
 
 /** The API itself refuses a network that does not exist. */
-function targetBreaches(target: string, scope: Scope): readonly Breach[] {
+function targetViolations(target: string, scope: Scope): readonly Violation[] {
   const network = scope.view.get('network', target)
   if (!network)
     return ['host', 'bridge'].includes(target) ? [{ rule: 'network', does: `is on its node's network ${target}` }] : []
@@ -42,7 +42,7 @@ export function isNeighbour({ spec }: Pick<Service, 'spec'>, { view, stack, exce
   return stackIn(spec) === stack || attachmentsOf(spec).some(isShared)
 }
 
-export function sharedNetworkBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
+export function sharedNetworkViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
   const { view } = scope
   return [...groupBy(attachmentsOf(spec), ({ Target = '' }) => Target)].flatMap(([id, attachments]) => {
     const network = view.get('network', id)
@@ -52,7 +52,7 @@ export function sharedNetworkBreaches(spec: ServiceSpec, scope: Scope): readonly
     const where = `on the shared network ${network.spec.Name}`
     const taken = namesKnownTo(others, network, scope)
     const Aliases = attachments.flatMap((attachment) => attachment.Aliases ?? [])
-    const names = namesOn(spec, { Aliases }).flatMap((name): readonly Breach[] => {
+    const names = namesOn(spec, { Aliases }).flatMap((name): readonly Violation[] => {
       const problem = nameProblem(name, spec, taken, scope)
       const advice = isShortName(name, spec)
         ? 'Rename the service in the stack file'
@@ -61,7 +61,7 @@ export function sharedNetworkBreaches(spec: ServiceSpec, scope: Scope): readonly
     })
     const addresses = staticAddresses(spec.Labels)
       .filter((one) => findOptional(view, 'network', one.network)?.id === network.id)
-      .map((one): Breach => ({ rule: 'alias', does: `takes the address ${one.addresses.join(', ')} ${where}` }))
+      .map((one): Violation => ({ rule: 'alias', does: `takes the address ${one.addresses.join(', ')} ${where}` }))
     return [...names, ...addresses]
   })
 }

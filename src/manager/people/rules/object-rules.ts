@@ -5,10 +5,10 @@ import { PROXY } from '../../../api/settings/proxy.ts'
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../../api/spec.ts'
 import { VERSION_OF_LABEL } from '../../../api/stack-plan.ts'
 import { containsCidr, parseCidr } from '../../../lib/cidr.ts'
-import type { Breach, Scope } from './breach.ts'
 import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
-import { settingBreaches } from './label-rules.ts'
-import { nameBreaches, ownsName, stackIn } from './stack-names.ts'
+import { settingViolations } from './label-rules.ts'
+import { nameViolations, ownsName, stackIn } from './stack-names.ts'
+import type { Scope, Violation } from './violation.ts'
 
 const PRIVATE_RANGES: readonly string[] = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7']
 /** A wider subnet would use up the pools of all stacks. */
@@ -16,7 +16,7 @@ const WIDEST_PREFIX = { 4: 16, 6: 48 } as const
 
 const NETWORK: Fields<NetworkSpec> = {
   Name: ANY,
-  Labels: (labels) => settingBreaches('network', labels),
+  Labels: (labels) => settingViolations('network', labels),
   DriverConfiguration: {
     Name: only('network', 'has another driver than overlay', 'overlay'),
     Options: (options) =>
@@ -34,7 +34,7 @@ const NETWORK: Fields<NetworkSpec> = {
       Name: only('network-option', 'has an IPAM driver', 'default'),
       Options: only('network-option', 'has IPAM options'),
     },
-    Configs: { Subnet: subnetBreaches, IPRange: ANY, Gateway: ANY, AuxiliaryAddresses: ANY },
+    Configs: { Subnet: subnetViolations, IPRange: ANY, Gateway: ANY, AuxiliaryAddresses: ANY },
   },
   ConfigFrom: only('network', 'takes its settings from a network of the nodes'),
   Scope: ANY,
@@ -53,20 +53,20 @@ const SECRET: Fields<SecretSpec> = {
   Driver: only('secret-driver', 'has a driver, which could fetch any secret of its vault'),
 }
 
-export function networkBreaches(spec: NetworkSpec, scope: Scope): readonly Breach[] {
-  return [...nameBreaches(spec, scope), ...judgeFields(NETWORK, spec, scope)]
+export function networkViolations(spec: NetworkSpec, scope: Scope): readonly Violation[] {
+  return [...nameViolations(spec, scope), ...judgeFields(NETWORK, spec, scope)]
 }
 
-export function payloadBreaches(kind: 'secret' | 'config', spec: SecretSpec, scope: Scope): readonly Breach[] {
+export function payloadViolations(kind: 'secret' | 'config', spec: SecretSpec, scope: Scope): readonly Violation[] {
   return [
-    ...nameBreaches(spec, scope),
+    ...nameViolations(spec, scope),
     ...judgeFields(kind === 'secret' ? SECRET : CONFIG, spec, scope),
-    ...settingBreaches(kind, spec.Labels ?? {}),
-    ...versionBreaches(kind, spec, scope),
+    ...settingViolations(kind, spec.Labels ?? {}),
+    ...versionViolations(kind, spec, scope),
   ]
 }
 
-function subnetBreaches(text: string): readonly Breach[] {
+function subnetViolations(text: string): readonly Violation[] {
   const subnet = parseCidr(text)
   const isPrivate = subnet && PRIVATE_RANGES.some((range) => containsCidr(parseCidr(range)!, subnet))
   if (isPrivate && subnet.prefix >= WIDEST_PREFIX[subnet.family]) return []
@@ -74,11 +74,11 @@ function subnetBreaches(text: string): readonly Breach[] {
 }
 
 /** Routes and the cluster's ACME settings take the newest version of a name, whoever has made it. */
-function versionBreaches(
+function versionViolations(
   kind: 'secret' | 'config',
   { Name = '', Labels = {} }: SecretSpec,
   scope: Scope,
-): readonly Breach[] {
+): readonly Violation[] {
   const { view, stack } = scope
   const base = Labels[VERSION_OF_LABEL]
   const ofCluster = view.cluster()?.spec.Labels?.[(kind === 'secret' ? PROXY.acmeEab : PROXY.acmeTrust).label]

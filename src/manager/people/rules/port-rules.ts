@@ -4,20 +4,20 @@ import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
 import { allowsPorts } from '../exceptions.ts'
-import type { Breach, Scope } from './breach.ts'
 import { stackIn } from './stack-names.ts'
+import type { Scope, Violation } from './violation.ts'
 
-export function portBreaches({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Breach[] {
-  // A port that an admin has published on 127.0.0.1 is another breach than the same port on all addresses.
+export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
+  // A port that an admin has published on 127.0.0.1 is another violation than the same port on all addresses.
   return (EndpointSpec?.Ports ?? []).flatMap((port) =>
-    numberBreaches(port, scope).map((breach) => ({
-      ...breach,
+    numberViolations(port, scope).map((violation) => ({
+      ...violation,
       detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port)],
     })),
   )
 }
 
-function numberBreaches(port: PortConfig, { view, stack, exceptions }: Scope): readonly Breach[] {
+function numberViolations(port: PortConfig, { view, stack, exceptions }: Scope): readonly Violation[] {
   const { Protocol = 'tcp', PublishedPort, TargetPort } = port
   const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
   const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`

@@ -13,10 +13,10 @@ import { namesIn, versionsOf } from '../../http/route-objects.ts'
 import { peerCandidates, shortName } from '../../http/route-peers.ts'
 import { middlewareFinder } from '../../http/service-routes.ts'
 import { allowsHost } from '../exceptions.ts'
-import type { Breach, Scope } from './breach.ts'
 import { isNeighbour } from './network-rules.ts'
 import { ownsName, stackIn } from './stack-names.ts'
-import { traefikNameBreaches } from './traefik-names.ts'
+import { traefikNameViolations } from './traefik-names.ts'
+import type { Scope, Violation } from './violation.ts'
 
 /** Routers for other protocols, and servers that are not the service's tasks. */
 const BEYOND_ROUTES = /^traefik\.(tcp|udp|tls|frontend)\.|\.loadbalancer\.server\.url$/i
@@ -36,7 +36,7 @@ interface Outside {
 
 type FindMiddleware = ReturnType<typeof middlewareFinder>
 
-export function routeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
+export function routeViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
   const find = middlewareFinder(scope.view)
   const services = scope.view.list('service').filter((service) => stackIn(service.spec) !== scope.stack)
   const theirs = new Map(services.map((service) => [service, routesOf(service.spec, find)]))
@@ -45,14 +45,14 @@ export function routeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[
   const labelSets = [spec.Labels ?? {}, spec.TaskTemplate?.ContainerSpec?.Labels ?? {}]
   const peers = peersIn([...routes.flatMap(({ steps }) => steps), ...middlewareStepsIn(spec.Labels)])
   return [
-    ...hostBreaches(routes, labelSets, outside, scope),
-    ...objectBreaches(routes, spec, scope),
+    ...hostViolations(routes, labelSets, outside, scope),
+    ...objectViolations(routes, spec, scope),
     ...(peers.length > MAX_PEERS
       ? [{ rule: 'route', does: `lets the proxy ask more than ${MAX_PEERS} URLs`, detail: peers } as const]
-      : peers.flatMap((step) => peerBreaches(step, spec, outside, scope))),
-    ...labelSets.flatMap((labels) => traefikBreaches(labels, outside, scope)),
-    ...traefikNameBreaches(spec, services, scope),
-    ...impostorBreaches(spec, outside),
+      : peers.flatMap((step) => peerViolations(step, spec, outside, scope))),
+    ...labelSets.flatMap((labels) => traefikViolations(labels, outside, scope)),
+    ...traefikNameViolations(spec, services, scope),
+    ...impostorViolations(spec, outside),
   ]
 }
 
@@ -88,12 +88,12 @@ function middlewareStepsIn(labels: Labels | undefined): readonly RouteStep[] {
 }
 
 /** A host belongs to one stack: a longer path, a weight or a certificate would take another's requests. */
-function hostBreaches(
+function hostViolations(
   routes: readonly Route[],
   labelSets: readonly Labels[],
   outside: Outside,
   { exceptions }: Scope,
-): readonly Breach[] {
+): readonly Violation[] {
   const routers = labelSets.flatMap((labels) => [...sectionsOf(labels, 'routers').values()])
   const ofRules = routers.flatMap((router) => {
     const rule = router.get('rule')
@@ -104,7 +104,7 @@ function hostBreaches(
         )
       : []
   })
-  return [...groupBy([...routes, ...ofRules], ({ host }) => host)].flatMap(([host, detail]): readonly Breach[] => {
+  return [...groupBy([...routes, ...ofRules], ({ host }) => host)].flatMap(([host, detail]): readonly Violation[] => {
     if (host === '') return [{ rule: 'host', does: 'has a router that may match any host', detail }]
     const does = `has a route for ${host}`
     if (outside.hosts.has(host)) return [{ rule: 'host', does: `${does}, which is in use outside its stack`, detail }]
@@ -114,14 +114,14 @@ function hostBreaches(
 }
 
 /** A name also counts without the stack in front, as soon as the stack's own object is gone. */
-function objectBreaches(
+function objectViolations(
   routes: readonly Route[],
   spec: ServiceSpec,
   { view, stack, exceptions }: Scope,
-): readonly Breach[] {
+): readonly Violation[] {
   return (['secret', 'config'] as const).flatMap((kind) => {
     const uses = routes.flatMap((route) => namesIn(route, kind).map((name) => ({ route, name })))
-    return [...groupBy(uses, ({ name }) => name)].flatMap(([name, ofName]): readonly Breach[] => {
+    return [...groupBy(uses, ({ name }) => name)].flatMap(([name, ofName]): readonly Violation[] => {
       const meant = [spec, {}].flatMap((user) => versionsOf(view, user, kind, name))
       if (
         meant.every(
@@ -153,7 +153,7 @@ function peersIn(steps: readonly RouteStep[]): readonly PeerStep[] {
 }
 
 /** The proxy reaches every service, passes the lists of allowed addresses, and shows the answer to the client. */
-function peerBreaches(step: PeerStep, spec: ServiceSpec, outside: Outside, scope: Scope): readonly Breach[] {
+function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, scope: Scope): readonly Violation[] {
   const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
   const found = peerCandidates(outside.services, peer, spec)
@@ -164,11 +164,11 @@ function peerBreaches(step: PeerStep, spec: ServiceSpec, outside: Outside, scope
 }
 
 /** All services share the names of Traefik's middlewares. */
-function traefikBreaches(labels: Labels, { services }: Outside, scope: Scope): readonly Breach[] {
+function traefikViolations(labels: Labels, { services }: Outside, scope: Scope): readonly Violation[] {
   if (!Object.keys(labels).some((label) => TRAEFIK.test(label))) return []
   const beyond = Object.entries(labels)
     .filter(([label]) => BEYOND_ROUTES.test(label.trim()))
-    .map(([label, detail]): Breach => ({ rule: 'route', does: `has the label ${label}`, detail }))
+    .map(([label, detail]): Violation => ({ rule: 'route', does: `has the label ${label}`, detail }))
   const own = sectionsOf(labels, 'middlewares')
   const defining = groupBy(
     services.flatMap((service) =>
@@ -179,7 +179,7 @@ function traefikBreaches(labels: Labels, { services }: Outside, scope: Scope): r
   const usedOutside = new Set(services.flatMap(({ spec }) => middlewaresUsed(spec.Labels)))
   const defined = [...own]
     .filter(([name]) => defining.has(name) || usedOutside.has(name))
-    .map(([name, fields]): Breach => {
+    .map(([name, fields]): Violation => {
       const does = `defines the middleware ${name}, whose name is in use outside its stack`
       return {
         rule: 'route',
@@ -190,7 +190,7 @@ function traefikBreaches(labels: Labels, { services }: Outside, scope: Scope): r
     })
   const borrowed = middlewaresUsed(labels)
     .filter((name) => !own.has(name) && defining.get(name)?.some(({ service }) => !isNeighbour(service, scope)))
-    .map((name): Breach => ({ rule: 'route', does: `uses the middleware ${name} from outside its stack` }))
+    .map((name): Violation => ({ rule: 'route', does: `uses the middleware ${name} from outside its stack` }))
   return [...beyond, ...defined, ...borrowed]
 }
 
@@ -201,7 +201,7 @@ function middlewaresUsed(labels: Labels = {}): readonly string[] {
 }
 
 /** A route of another stack that names its login server by an alias would ask this service instead. */
-function impostorBreaches(spec: ServiceSpec, { services, routes }: Outside): readonly Breach[] {
+function impostorViolations(spec: ServiceSpec, { services, routes }: Outside): readonly Violation[] {
   const all = [...services, { spec }]
   const isMistaken = ({ peer }: PeerStep, user: Service): boolean => {
     const isMeant = peer.kind === 'url' && shortName(peer.host) === spec.Name?.toLowerCase()

@@ -3,15 +3,15 @@
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { preStartSteps } from '../../../api/hooks/pre-start.ts'
 import type { Driver, ServiceSpec, TaskSpec, UpdateConfig } from '../../../api/spec.ts'
-import type { Breach, Scope } from './breach.ts'
-import { CONTAINER, imageBreaches } from './container-rules.ts'
+import { CONTAINER, imageViolations } from './container-rules.ts'
 import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
-import { settingBreaches } from './label-rules.ts'
-import { ATTACHMENT, isNeighbour, sharedNetworkBreaches } from './network-rules.ts'
-import { portBreaches } from './port-rules.ts'
-import { routeBreaches } from './route-rules.ts'
-import { nameBreaches, ownsName } from './stack-names.ts'
-import { volumeBreaches } from './volume-rules.ts'
+import { settingViolations } from './label-rules.ts'
+import { ATTACHMENT, isNeighbour, sharedNetworkViolations } from './network-rules.ts'
+import { portViolations } from './port-rules.ts'
+import { routeViolations } from './route-rules.ts'
+import { nameViolations, ownsName } from './stack-names.ts'
+import type { Scope, Violation } from './violation.ts'
+import { volumeViolations } from './volume-rules.ts'
 
 /** The other drivers connect from the node's own network, or write to its journal. */
 const FILE_LOG_DRIVERS: readonly string[] = ['json-file', 'local', 'none']
@@ -46,14 +46,14 @@ const TASK: Fields<TaskSpec> = {
     Platforms: { Architecture: ANY, OS: ANY },
   },
   Networks: ATTACHMENT,
-  LogDriver: logBreaches,
+  LogDriver: logViolations,
   ForceUpdate: ANY,
   Runtime: only('privileges', 'runs no container', 'container'),
 }
 
 const SERVICE: Fields<ServiceSpec> = {
   Name: ANY,
-  Labels: (labels) => settingBreaches('service', labels),
+  Labels: (labels) => settingViolations('service', labels),
   TaskTemplate: TASK,
   Mode: {
     Replicated: { Replicas: ANY },
@@ -71,20 +71,20 @@ const SERVICE: Fields<ServiceSpec> = {
 }
 
 /** @param spec as it would be stored, with the ids of its networks */
-export function serviceBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
+export function serviceViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
   return [
-    ...nameBreaches(spec, scope),
+    ...nameViolations(spec, scope),
     ...judgeFields(SERVICE, spec, scope),
-    ...preStartSteps(spec.Labels).flatMap(({ image }) => (image === undefined ? [] : imageBreaches(image, scope))),
-    ...portBreaches(spec, scope),
-    ...volumeBreaches(spec, scope),
-    ...sharedNetworkBreaches(spec, scope),
-    ...routeBreaches(spec, scope),
-    ...dependencyBreaches(spec, scope),
+    ...preStartSteps(spec.Labels).flatMap(({ image }) => (image === undefined ? [] : imageViolations(image, scope))),
+    ...portViolations(spec, scope),
+    ...volumeViolations(spec, scope),
+    ...sharedNetworkViolations(spec, scope),
+    ...routeViolations(spec, scope),
+    ...dependencyViolations(spec, scope),
   ]
 }
 
-function logBreaches(driver: Driver): readonly Breach[] {
+function logViolations(driver: Driver): readonly Violation[] {
   const { Name, Options = {} } = driver
   const isPlain =
     FILE_LOG_DRIVERS.includes(Name || 'none') && Object.keys(Options).every((one) => FILE_LOG_OPTION.test(one))
@@ -92,7 +92,7 @@ function logBreaches(driver: Driver): readonly Breach[] {
 }
 
 /** The messages of a waiting task tell the state of the other service. */
-function dependencyBreaches({ Labels }: ServiceSpec, scope: Scope): readonly Breach[] {
+function dependencyViolations({ Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
   return dependenciesOf(Labels)
     .filter(({ service: name }) => {
       const service = scope.view.byName('service', name)

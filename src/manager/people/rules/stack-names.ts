@@ -3,12 +3,12 @@
 import type { Annotations } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
-import type { Breach, Scope } from './breach.ts'
+import type { Scope, Violation } from './violation.ts'
 
 /** The names of the proxy and of the engine's and swarmd's own networks begin like this. */
 const RESERVED_STACKS: readonly string[] = ['swarmctl', 'docker']
 
-export const OUTSIDE_STACKS: Breach = { rule: 'stack', does: `has no label ${STACK_LABEL}` }
+export const OUTSIDE_STACKS: Violation = { rule: 'stack', does: `has no label ${STACK_LABEL}` }
 
 const known = new WeakMap<StoreView, { readonly index: number; readonly stacks: readonly string[] }>()
 
@@ -28,7 +28,7 @@ export function ownsName({ view, stack }: Scope, name: string, isPrefix = false)
   })
 }
 
-export function nameBreaches({ Name = '' }: Annotations, scope: Scope): readonly Breach[] {
+export function nameViolations({ Name = '' }: Annotations, scope: Scope): readonly Violation[] {
   return ownsName(scope, Name) ? [] : [{ rule: 'name', does: `has a name that ${whyNotOwned(scope, Name)}` }]
 }
 

@@ -2,23 +2,23 @@
 
 import type { Service } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { Breach, Scope } from './breach.ts'
+import type { Scope, Violation } from './violation.ts'
 
 const SECTION = /^traefik\.(http|tcp|udp)\.(router|service)s\.([^.]+)\.(.*)$/
 const NAMES_SERVICE = /(^|\.)(service|fallback|(services|mirrors)\[\d+\]\.name)$/
 /** Such as `api@internal`, the dashboard with every stack's routes. `noop@internal` only serves redirects. */
 const OF_OTHER_PROVIDER = / service (?!noop@internal$).*@/
 
-export function traefikNameBreaches(
+export function traefikNameViolations(
   spec: ServiceSpec,
   outside: readonly Service[],
   { stack }: Scope,
-): readonly Breach[] {
+): readonly Violation[] {
   const labels = traefikLabels(spec)
   if (labels.length === 0) return []
   const taken = new Set(outside.flatMap((service) => namesOf(service.spec)))
   const advice = `Use a name that begins with ${stack}-`
-  return namesOf(spec).flatMap((name): readonly Breach[] => {
+  return namesOf(spec).flatMap((name): readonly Violation[] => {
     if (OF_OTHER_PROVIDER.test(name)) return [{ rule: 'route', does: `names Traefik's ${name}, which is of no stack` }]
     if (!taken.has(name)) return []
     return [{ rule: 'route', does: `names Traefik's ${name}, which is in use outside its stack`, advice }]

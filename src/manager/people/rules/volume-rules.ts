@@ -5,10 +5,10 @@ import type { Service, Volume } from '../../../api/objects.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
-import type { Breach, Scope } from './breach.ts'
 import { isPlain, isRemote } from './mount-rules.ts'
 import { type NamePattern, namePattern } from './name-pattern.ts'
 import { ownsName, stackIn, whyNotOwned } from './stack-names.ts'
+import type { Scope, Violation } from './violation.ts'
 
 /** A mount of a service's current or previous spec. */
 interface Use {
@@ -20,11 +20,11 @@ interface Use {
 /** A mount with a template is compared with the mounts of all services, whose patterns would cost most of the time. */
 const knownUses = new WeakMap<Service, readonly Use[]>()
 
-export function volumeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
-  return namedVolumes(spec).flatMap((mount) => volumeBreach(mount, spec, scope) ?? [])
+export function volumeViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
+  return namedVolumes(spec).flatMap((mount) => volumeViolation(mount, spec, scope) ?? [])
 }
 
-function volumeBreach(mount: MountSpec, spec: ServiceSpec, scope: Scope): Breach | undefined {
+function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Violation | undefined {
   const { view, stack } = scope
   const { Source = '', VolumeOptions } = mount
   const mounts = `mounts the volume ${Source}`

@@ -8,7 +8,7 @@ import type { StoreView } from '../../store/types.ts'
 import { NO_EXCEPTIONS } from '../exceptions.ts'
 
 /**
- * What follows if an admin has put a breach of the rule into a service. `locks`: the service's programs reach beyond the stack, so a
+ * What follows if an admin has put a violation of the rule into a service. `locks`: the service's programs reach beyond the stack, so a
  * deployer may neither change them nor run commands in them. `stays`: he may change the rest of the service.
  */
 const RULES = {
@@ -35,7 +35,7 @@ const RULES = {
 } as const satisfies Record<string, 'locks' | 'stays'>
 export type Rule = keyof typeof RULES
 
-export interface Breach {
+export interface Violation {
   readonly rule: Rule
   /** What the object does, as in "binds /srv". It never names an object of another stack that the spec does not name. */
   readonly does: string
@@ -66,12 +66,12 @@ export function isAllowable(error: unknown): error is CodedError {
   return error instanceof CodedError && error.message.includes(ALLOW)
 }
 
-export function isLocking({ rule }: Breach): boolean {
+export function isLocking({ rule }: Violation): boolean {
   return RULES[rule] === 'locks'
 }
 
-/** Equal for breaches that do the same. */
-export function breachKey({ rule, does, detail }: Breach): string {
+/** Equal for violations that do the same. */
+export function violationKey({ rule, does, detail }: Violation): string {
   return JSON.stringify([rule, does, detail], (_, value: unknown) =>
     typeof value === 'object' && value !== null && !Array.isArray(value)
       ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -82,14 +82,14 @@ export function breachKey({ rule, does, detail }: Breach): string {
 /**
  * The refusal has the rule and the object's kind and name in its details.
  * @param options.subject default: the object, as in "service shop_web"
- * @param options.consequence what the caller therefore may not do, if that is not the breach itself
+ * @param options.consequence what the caller therefore may not do, if that is not the violation itself
  */
 export function forbidden(
   { kind, spec }: { readonly kind: string; readonly spec: Annotations },
-  breach: Breach,
+  violation: Violation,
   { subject = `${kind} ${spec.Name}`, consequence = '' } = {},
 ): CodedError {
-  const { rule, does, flag, advice = 'Only an admin may do that' } = breach
+  const { rule, does, flag, advice = 'Only an admin may do that' } = violation
   const remedy = flag ? `${ALLOW} ${spec.Labels?.[STACK_LABEL]} ${flag}` : advice
   return new CodedError('FORBIDDEN', `${subject} ${does} (rule ${rule})${consequence}. ${remedy}`, {
     details: { rule, kind, name: spec.Name },
