@@ -6,7 +6,7 @@ import type { StoreObject } from '../../src/api/objects.ts'
 import { ADMIN, type Rights } from '../../src/api/people/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { HIDDEN, shownLabels, shownSpec, withHiddenValues } from '../../src/manager/people/hidden-values.ts'
-import { scopedView, veiled, visibleView } from '../../src/manager/people/scoped-view.ts'
+import { redactedText, scopedView, visibleView } from '../../src/manager/people/scoped-view.ts'
 import { encodeService } from '../../src/manager/render/render.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
@@ -131,7 +131,7 @@ t.test('a text loses the names and ids of hidden objects, and nothing else', asy
     ["in use by service 'node' on node n1", `in use by service '${HIDDEN}' on node n1`],
     ['service removed_web has it, not service shop_old', `service ${HIDDEN} has it, not service shop_old`],
   ] as const)
-    t.equal(veiled(view, text), shown)
+    t.equal(redactedText(view, text), shown)
 })
 
 t.test('an error quotes no template of a secret, and below deployer no template at all', async (t) => {

@@ -11,7 +11,7 @@ import { listRoutes } from '../../src/manager/control/routes/routes.ts'
 import { stopJob } from '../../src/manager/control/services/jobs.ts'
 import { createService } from '../../src/manager/control/services/services.ts'
 import { whyService } from '../../src/manager/control/why/why-service.ts'
-import { veiledMessage } from '../../src/manager/notify/message.ts'
+import { redactedMessage } from '../../src/manager/notify/message.ts'
 import { scopedView } from '../../src/manager/people/scoped-view.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
@@ -172,7 +172,11 @@ t.test('a task that waits for room is told who holds it, as far as its user may 
     Disks: [],
   })
   const message = { kind: 'news', alerts: [{ cause: whole }], leftOut: 0 } as never
-  t.notMatch(veiledMessage(c.store, { stacks: ['shop'] } as never, message).alerts[0]?.cause, /blog/, "a stack's chat")
+  t.notMatch(
+    redactedMessage(c.store, { stacks: ['shop'] } as never, message).alerts[0]?.cause,
+    /blog/,
+    "a stack's chat",
+  )
 })
 
 t.test('a task that waits for a host-mode port is told who has it', async (t) => {

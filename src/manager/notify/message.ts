@@ -2,7 +2,7 @@
 
 import type { Alert, ChannelRecord, ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
-import { veil } from '../people/veil.ts'
+import { redactNames } from '../people/redact-names.ts'
 import type { StoreView } from '../store/types.ts'
 import { clipped } from './clipped.ts'
 import { problemsOf } from './next-alerts.ts'
@@ -44,9 +44,9 @@ export function dueMessage(channel: Channel, watch: ProblemWatch, wallMs: number
 }
 
 /** The chat of some stacks learns as little about the others as their users do. */
-export function veiledMessage(view: StoreView, { stacks }: Channel, message: Message): Message {
+export function redactedMessage(view: StoreView, { stacks }: Channel, message: Message): Message {
   if (stacks.length === 0) return message
-  const shown = (cause: string): string => veil(view, { role: 'viewer', stacks }, cause)
+  const shown = (cause: string): string => redactNames(view, { role: 'viewer', stacks }, cause)
   return { ...message, alerts: message.alerts.map((alert) => ({ ...alert, cause: shown(alert.cause) })) }
 }
 

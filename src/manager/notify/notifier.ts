@@ -10,7 +10,7 @@ import { Scope, unlessAborted, untilAborted } from '../../lib/scope.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { changeChannel } from './change-channel.ts'
 import { channelRequest } from './channel-request.ts'
-import { afterDelivery, dueMessage, type Message, veiledMessage } from './message.ts'
+import { afterDelivery, dueMessage, type Message, redactedMessage } from './message.ts'
 import { nextAlerts, withBeginnings } from './next-alerts.ts'
 import { nextOutcome, waitMs } from './outcome.ts'
 import { hasTurn, isUrgent } from './pace.ts'
@@ -113,7 +113,7 @@ export class Notifier {
     const channel = view.get('channel', stored.id)
     const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
     if (message && !isMuted(channel, clock.wallMs()))
-      await this.#attempt(channel, veiledMessage(view, channel, message), signal)
+      await this.#attempt(channel, redactedMessage(view, channel, message), signal)
   }
 
   async #attempt(channel: Channel, message: Message | undefined, signal: AbortSignal): Promise<void> {

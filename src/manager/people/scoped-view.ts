@@ -19,11 +19,11 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
+import { redactNames } from './redact-names.ts'
 import { redacted } from './redacted.ts'
 import { isVisible, seesClaim } from './scope.ts'
 import { withShownReasons } from './shown-release.ts'
 import { withoutValues } from './shown-texts.ts'
-import { veil } from './veil.ts'
 
 /** For requests that read. Its objects are redacted copies, which must never be stored. An admin gets the store itself. */
 export function scopedView(view: StoreView, rights: Rights): StoreView {
@@ -43,7 +43,7 @@ export function visibleView(view: StoreView, rights: Rights): StoreView {
   return rights.role === 'admin' ? whole : new ScopedView(whole, rights, (object) => object)
 }
 
-/** The store behind a view, for what depends on everybody's objects, such as the room on a node. Pass texts from it through `veiled`. */
+/** The store behind a view, for what depends on everybody's objects, such as the room on a node. Pass texts from it through `redactedText`. */
 export function wholeView(view: StoreView): StoreView {
   return view instanceof ScopedView ? view.whole : view
 }
@@ -59,17 +59,19 @@ export function storedObject<T extends StoreObject>(view: StoreView, object: T):
 }
 
 /** The text without the names and ids of objects that the view hides, and without the hidden values of the service that it is about. */
-export function veiled(view: StoreView, text: string, about?: Service): string {
+export function redactedText(view: StoreView, text: string, about?: Service): string {
   if (!(view instanceof ScopedView)) return text
   const { whole, rights } = view
-  return veil(whole, rights, about ? withoutValues(text, storedObject(view, about).spec, rights) : text)
+  return redactNames(whole, rights, about ? withoutValues(text, storedObject(view, about).spec, rights) : text)
 }
 
-/** `veiled` for every text in an answer. */
-export function veiledAnswer<T>(view: StoreView, answer: T, about?: Service): T {
+/** `redactedText` for every text in an answer. */
+export function redactedAnswer<T>(view: StoreView, answer: T, about?: Service): T {
   if (!isScoped(view)) return answer
   return JSON.parse(
-    JSON.stringify(answer, (_, value: unknown) => (typeof value === 'string' ? veiled(view, value, about) : value)),
+    JSON.stringify(answer, (_, value: unknown) =>
+      typeof value === 'string' ? redactedText(view, value, about) : value,
+    ),
   ) as T
 }
 
@@ -79,7 +81,7 @@ export function checkInWhole(view: StoreView, check: (whole: StoreView) => void)
     check(wholeView(view))
   } catch (error) {
     if (!isScoped(view) || !(error instanceof CodedError)) throw error
-    throw new CodedError(error.code, veiled(view, error.message))
+    throw new CodedError(error.code, redactedText(view, error.message))
   }
 }
 
@@ -253,7 +255,7 @@ class ScopedView implements StoreView {
 function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): StoreObject {
   if (object.kind === 'release') return withShownReasons(view, rights, object)
   if (rights.stacks === undefined) return object
-  const shown = (text: string): string => veil(view, rights, text)
+  const shown = (text: string): string => redactNames(view, rights, text)
   const withShown = <T extends { readonly message: string }>(one: T): T => ({ ...one, message: shown(one.message) })
   if (object.kind === 'service') {
     const { problem, updateStatus } = object

@@ -6,8 +6,8 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { seesEnvironment } from './hidden-values.ts'
+import { redactNames } from './redact-names.ts'
 import { withoutValues } from './shown-texts.ts'
-import { veil } from './veil.ts'
 
 const COPIES = { with: new WeakMap<Release, Release>(), without: new WeakMap<Release, Release>() }
 
@@ -18,10 +18,10 @@ export function withShownReasons(view: StoreView, rights: Rights, release: Relea
   const copy = copies.get(release) ?? withoutQuotedValues(view, rights, release)
   copies.set(release, copy)
   // Which names are hidden changes with the store. Many steps wait for the same reason.
-  const veiled = new Map<string, string>()
+  const redactedTexts = new Map<string, string>()
   return withReasons(copy, (text) => {
-    const shown = veiled.get(text) ?? veil(view, rights, text)
-    veiled.set(text, shown)
+    const shown = redactedTexts.get(text) ?? redactNames(view, rights, text)
+    redactedTexts.set(text, shown)
     return shown
   })
 }

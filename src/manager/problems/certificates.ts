@@ -5,7 +5,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { certificateState } from '../http/certificate-state.ts'
 import { routeTable } from '../http/route-table.ts'
-import { veiled, wholeView } from '../people/scoped-view.ts'
+import { redactedText, wholeView } from '../people/scoped-view.ts'
 import { shownOrderText } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
@@ -37,7 +37,7 @@ export function webCertificateProblems(view: StoreView, nowMs: number): readonly
       Kind: 'certificate',
       Severity: hasNone || leftMs < 3 * DAY_MS ? 'critical' : 'warning',
       Summary: `the certificate of ${host} ${summary}`,
-      Cause: veiled(view, state.problems.map(shownOrderText).join('; '), service),
+      Cause: redactedText(view, state.problems.map(shownOrderText).join('; '), service),
       Advice: isOwn
         ? 'Give the route a secret with a new certificate.'
         : `Remove the cause, and order again with \`${command('route', 'renew', host)}\`.`,

@@ -8,7 +8,7 @@ import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { shellText } from '../../lib/shell-text.ts'
 import { ageMs, isFromTheFuture } from '../loop/waits.ts'
-import { storedObject, veiled } from '../people/scoped-view.ts'
+import { redactedText, storedObject } from '../people/scoped-view.ts'
 import { withoutValues } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Onsets } from './onsets.ts'
@@ -46,7 +46,7 @@ export function ofService(view: StoreView, service: Service, finding: Finding): 
     Object: { Type: 'service', ID: service.id, Name },
     Stack: Labels?.[STACK_LABEL] ?? '',
     ...finding,
-    Cause: veiled(view, cause),
+    Cause: redactedText(view, cause),
   }
 }
 

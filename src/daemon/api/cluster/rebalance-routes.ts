@@ -11,7 +11,7 @@ import {
   rebalanceStatus,
   stopRebalance,
 } from '../../../manager/control/services/rebalance.ts'
-import { veiled, wholeView } from '../../../manager/people/scoped-view.ts'
+import { redactedText, wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/placement/cluster-map.ts'
 import type { ServiceMoves } from '../../../manager/rebalance/rebalance-plan.ts'
 import { find } from '../../../manager/store/lookup.ts'
@@ -90,7 +90,7 @@ async function begin(server: ServerContext, call: Call, state: ManagerState): Pr
   const plan = rebalancePlanJson(view, planned, order, begun)
   const shown = <T extends { readonly Reason: string }>(one: T): T => ({
     ...one,
-    Reason: veiled(state.view, one.Reason),
+    Reason: redactedText(state.view, one.Reason),
   })
   sendJson(call, 200, { ...plan, Moves: plan.Moves.map(shown), Excluded: plan.Excluded.map(shown) })
 }

@@ -3,7 +3,7 @@
 import type { StoreObject } from '../../../api/objects.ts'
 import { type Rights, sees } from '../../../api/people/rights.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { veiled } from '../../people/scoped-view.ts'
+import { redactedText } from '../../people/scoped-view.ts'
 import { shownOrderText, withoutValues } from '../../people/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { ClusterEvent } from './events.ts'
@@ -37,7 +37,10 @@ export function shownEvent(view: StoreView, rights: Rights, { owner, ...event }:
   if (owner.kind !== 'node' && !sees(rights, owner.stack) && !view.get(owner.kind, owner.id)) return undefined
   const shown = ([name, value]: readonly [string, string]): readonly [string, string] => {
     if (!TEXTS.has(name)) return [name, value]
-    return [name, veiled(view, owner.kind === 'certificate' ? shownOrderText(value) : withoutValues(value, {}, rights))]
+    return [
+      name,
+      redactedText(view, owner.kind === 'certificate' ? shownOrderText(value) : withoutValues(value, {}, rights)),
+    ]
   }
   return { ...event, attributes: Object.fromEntries(Object.entries(event.attributes).map(shown)) }
 }

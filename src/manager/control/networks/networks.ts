@@ -13,7 +13,7 @@ import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { ProposedSubnets } from '../../addresses/proposed-subnets.ts'
 import { reportedRoutes } from '../../addresses/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../../addresses/subnets.ts'
-import { veiled, wholeView } from '../../people/scoped-view.ts'
+import { redactedText, wholeView } from '../../people/scoped-view.ts'
 import { checkUnused } from '../../specs/in-use.ts'
 import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
@@ -51,7 +51,8 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
       avoid: reportedRoutes(whole),
       proposed: proposed.tree,
     })
-    if (allocation.kind === 'refused') throw notAllocated({ ...allocation, message: veiled(view, allocation.message) })
+    if (allocation.kind === 'refused')
+      throw notAllocated({ ...allocation, message: redactedText(view, allocation.message) })
     const object = { ...network, allocated: allocation.allocated }
     release = proposed.hold(object)
     return [{ kind: 'create', object }]

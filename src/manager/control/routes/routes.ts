@@ -15,7 +15,7 @@ import { routeErrors, routeErrorsText } from '../../http/route-errors.ts'
 import { routeTable } from '../../http/route-table.ts'
 import { middlewareFinder, routeReader } from '../../http/service-routes.ts'
 import { shortUrl } from '../../http/sites.ts'
-import { isScoped, storedObject, veiledAnswer, wholeView } from '../../people/scoped-view.ts'
+import { isScoped, redactedAnswer, storedObject, wholeView } from '../../people/scoped-view.ts'
 import { shownOrderText } from '../../people/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isServing } from '../../tasks/serving.ts'
@@ -29,7 +29,7 @@ export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[]
     const service = view.get('service', route.ServiceID)
     if (!service) return []
     const { Options, Certificate, Problems } = route
-    return { ...route, ...veiledAnswer(view, { Options, ...(Certificate && { Certificate }), Problems }, service) }
+    return { ...route, ...redactedAnswer(view, { Options, ...(Certificate && { Certificate }), Problems }, service) }
   })
 }
 
@@ -101,7 +101,7 @@ export function whyRoutes(view: StoreView, service: Service, nowMs: number): rea
   const { spec } = storedObject(view, service)
   const misplaced = misplacedLabels(spec, httpSettings(whole.cluster()?.spec).readsTraefik)
   const all = [...misplaced, ...problems, ...routeReader(whole)(spec).problems, ...lines]
-  return [...new Set(veiledAnswer(view, all, service))]
+  return [...new Set(redactedAnswer(view, all, service))]
 }
 
 function proxyProblems(view: StoreView, telling: Telling): readonly string[] {

@@ -7,7 +7,7 @@ import { formatTime } from '../../../lib/clock.ts'
 import { scheduleProblem } from '../../cron/schedule-checks.ts'
 import { scheduleOf } from '../../cron/schedule-of.ts'
 import { hostname } from '../../diagnosis/why-history.ts'
-import { veiled } from '../../people/scoped-view.ts'
+import { redactedText } from '../../people/scoped-view.ts'
 import { deployedRun, tasksOfIteration } from '../../schedules/run-result.ts'
 import { nextRunMs } from '../../schedules/schedule-controller.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -60,7 +60,7 @@ function runJson(view: StoreView, job: Service, run: JobRun): RunJson {
     Ended: timeOf(run.endedMs),
     State: run.outcome ?? 'running',
     ExitCode: run.exitCode,
-    Reason: reason && veiled(view, reason, job),
+    Reason: reason && redactedText(view, reason, job),
   }
 }
 

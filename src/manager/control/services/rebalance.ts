@@ -13,7 +13,7 @@ import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { accountOf, isRebalancing } from '../../orchestrator/rebalance-run.ts'
-import { storedObject, veiled, wholeView } from '../../people/scoped-view.ts'
+import { redactedText, storedObject, wholeView } from '../../people/scoped-view.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { newRebalance, planMoves, type ServiceMoves } from '../../rebalance/rebalance-plan.ts'
 import { moveOrder, obstacleOf } from '../../rebalance/rebalance-rules.ts'
@@ -173,7 +173,7 @@ export function rebalanceStatus(
           To: nodeJson(view, task.nodeId),
           Stage: stage,
         })),
-        Message: veiled(view, message, service),
+        Message: redactedText(view, message, service),
       },
     ]
   })

@@ -10,7 +10,7 @@ import { formatTime } from '../../../lib/clock.ts'
 import { scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../people/hidden-values.ts'
-import { veiled, wholeView } from '../../people/scoped-view.ts'
+import { redactedText, wholeView } from '../../people/scoped-view.ts'
 import { withStoredOrder } from '../../people/update-of.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
@@ -111,7 +111,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
 
 export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   // A route may use the middleware of a hidden service.
-  const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
+  const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => redactedText(view, text))
   return [
     ...new Set([
       ...serviceWarnings(spec, before),

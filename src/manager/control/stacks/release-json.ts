@@ -8,7 +8,7 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { groupBy } from '../../../lib/group-by.ts'
-import { veiled, wholeView } from '../../people/scoped-view.ts'
+import { redactedText, wholeView } from '../../people/scoped-view.ts'
 import { isSameSpec } from '../../people/update-of.ts'
 import type { StoreView } from '../../store/types.ts'
 import { earlierVersion, undoesOnlyScale } from './rollback-target.ts'
@@ -73,7 +73,7 @@ function scaleNote(view: StoreView, { id, stack }: Release): Pick<ReleaseJson, '
 export function cleanUpJson(view: StoreView, objects: readonly CleanedObject[]): readonly CleanedObjectJson[] {
   return objects.map(({ kind, name, state, reason }) => ({
     ...{ Kind: kind, Name: name, State: state },
-    ...(reason && { Reason: veiled(view, reason) }),
+    ...(reason && { Reason: redactedText(view, reason) }),
   }))
 }
 

@@ -8,7 +8,7 @@ import { compareRecords } from '../../audit/surplus.ts'
 import { newestEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
 import { awaitsNode } from '../../diagnosis/why-placement.ts'
 import { whyTask } from '../../diagnosis/why-task.ts'
-import { veiledAnswer, wholeView } from '../../people/scoped-view.ts'
+import { redactedAnswer, wholeView } from '../../people/scoped-view.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import type { StoreView } from '../../store/types.ts'
 import { whyNode } from './why-node.ts'
@@ -25,7 +25,7 @@ export function needsMap(view: StoreView, subject: WhySubject): boolean {
 export function why(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   const answer = explanation(view, subject, map, options)
   const events = [...changeEvents(view, subject, options.limit), ...answer.History]
-  return veiledAnswer(view, { ...answer, History: newestEvents(events, options.limit) })
+  return redactedAnswer(view, { ...answer, History: newestEvents(events, options.limit) })
 }
 
 function explanation(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {

@@ -12,7 +12,7 @@ const TASK_NAME = /^([^.]+)\.(\d+|[a-z0-9]{25})(\.|$)/
 const KINDS_WITH_NAMES = ['service', 'network', 'secret', 'config'] as const
 
 /** @param view of the whole store */
-export function veil(view: StoreView, rights: Rights, text: string): string {
+export function redactNames(view: StoreView, rights: Rights, text: string): string {
   const { stacks } = rights
   if (stacks === undefined) return text
   return text.replace(NAME, (whole, kind: string | undefined, word: string) => {
