@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
+import type { AuthorizedRequest } from '../../src/daemon/api/http/authorized-request.ts'
 import { Call } from '../../src/daemon/api/http/call.ts'
-import type { Visit } from '../../src/daemon/api/http/visit.ts'
 import { parseTarget } from '../../src/daemon/engine/api-version.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 
@@ -19,9 +19,9 @@ async function arrived(t: Test): Promise<{ readonly call: Call; readonly client:
   })
   client.write('GET /events HTTP/1.1\r\nHost: docker\r\n\r\n')
   const [request, response] = (await once(server, 'request')) as [IncomingMessage, ServerResponse]
-  const visit = { via: 'client', method: 'GET', target: parseTarget('/events') } as Visit
+  const authorized = { via: 'client', method: 'GET', target: parseTarget('/events') } as AuthorizedRequest
   const rest = { version: 51, body: Buffer.alloc(0), random: new SeededRandom(1) }
-  return { call: new Call({ visit, request, response, ...rest }), client }
+  return { call: new Call({ authorized, request, response, ...rest }), client }
 }
 
 for (const when of ['before', 'after']) {

@@ -444,7 +444,7 @@ t.test('case 31: nothing commits after the right or the exception is gone', asyn
       const object = lose()
       cluster.apply([{ kind: 'update', object, expectedVersion: object.meta.version }])
     }
-    // The door may close the connection of a user who has lost a right.
+    // The authorizer may close the connection of a user who has lost a right.
     await create(api, 'service', shop('new', kind === 'stack' ? bind('/srv/shop') : {})).catch(() => {})
     t.equal(cluster.store.byName('service', 'shop_new'), undefined, kind)
   }

@@ -11,7 +11,7 @@ import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { type Asked, ask, open, speak } from '../support/api-client.ts'
 import { aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
 import { swarmctlAt } from '../support/people-api.ts'
-import { serveDoor, setUser, WORKER_ID } from '../support/served-door.ts'
+import { serveAuthorizer, setUser, WORKER_ID } from '../support/served-authorizer.ts'
 import { CREDENTIAL, ENVIRONMENT } from '../support/two-stacks.ts'
 
 const DEPLOYER: Rights = { role: 'deployer', stacks: ['shop'] }
@@ -19,16 +19,16 @@ const EXEC = '/containers/shop_web/exec'
 
 /** The user `ci` at the follower. */
 async function withUser(t: Test, rights: Rights = DEPLOYER) {
-  const door = await serveDoor(t)
-  setUser(door.leader.cluster, 'ci', rights)
-  const ci = await door.follower.socketOf('ci')
+  const api = await serveAuthorizer(t)
+  setUser(api.leader.cluster, 'ci', rights)
+  const ci = await api.follower.socketOf('ci')
   const newExec = async (socket = ci, path = EXEC) =>
     (
       (await ask(socket, 'POST', path, { body: { Cmd: ['sh'] }, headers: { 'X-Swarmd-View': 'cluster' } })).json as {
         Id: string
       }
     ).Id
-  return { ...door, ci, newExec, received: door.worker.received }
+  return { ...api, ci, newExec, received: api.worker.received }
 }
 
 function start(id: string, headers: string, body: string): string {

@@ -1,4 +1,4 @@
-// Every request of the door's table, by every role, about the user's own stack and about another, on the leader and through a follower.
+// Every request of the authorizer's table, by every role, about the user's own stack and about another, on the leader and through a follower.
 // Who may do what is written down here a second time, so that a wrong action in the table fails. A request that is not listed is for admins.
 
 import { once } from 'node:events'
@@ -350,7 +350,7 @@ for (const manager of ['leader', 'follower'] as const)
   t.test(`cases 7, 34, 41 and 42: each role gets what it may, and nothing else, from the ${manager}`, async (t) => {
     for (const key of [...served.requests.map(keyOf), ...UNNAMED]) {
       const faults: string[] = []
-      // The follower's door is the same code, so the strongest role stands for all that it refuses.
+      // The follower's authorizer is the same code, so the strongest role stands for all that it refuses.
       const users = manager === 'leader' || OPEN[key] ? EVERYBODY : (['deployer-of-all'] as const)
       for (const user of users) for await (const fault of faultsOf(key, user, manager)) faults.push(`${user} ${fault}`)
       t.same(faults, [], key)

@@ -8,10 +8,10 @@ import { LIMITS } from '../../src/api/limits.ts'
 import { ADMIN } from '../../src/api/people/rights.ts'
 import { ask } from '../support/api-client.ts'
 import { swarmctlAt } from '../support/people-api.ts'
-import { serveDoor, setUser } from '../support/served-door.ts'
+import { serveAuthorizer, setUser } from '../support/served-authorizer.ts'
 
 async function twoViewers(t: Test) {
-  const { leader } = await serveDoor(t)
+  const { leader } = await serveAuthorizer(t)
   for (const name of ['ann', 'bob']) setUser(leader.cluster, name, { role: 'viewer', stacks: ['shop'] })
   return { leader, ann: await leader.socketOf('ann'), bob: await leader.socketOf('bob') }
 }

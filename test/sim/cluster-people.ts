@@ -1,5 +1,5 @@
 // The people of a simulated cluster. An admin creates, changes and removes users and exceptions. The users ask for anything, whatever their
-// rights are, through the same rights, views and proposers as at the API's door. Requests are repeated after an election as they are there.
+// rights are, through the same rights, views and proposers as at the API's authorizer. Requests are repeated after an election as they are there.
 
 import { X509Certificate } from 'node:crypto'
 import { userName } from '../../src/api/audit.ts'

@@ -1,4 +1,4 @@
-// Serves the Docker Engine API. Every request passes the door (door/door.ts). Those about the cluster are then answered from the replicated
+// Serves the Docker Engine API. Every request passes the authorizer (authorization/authorizer.ts). Those about the cluster are then answered from the replicated
 // store, by this node or by the leader; all others go to an engine. Errors become Docker's JSON.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -20,17 +20,18 @@ import { apiRoutes } from './api-routes.ts'
 import { AuditFile } from './audit/audit-file.ts'
 import { Recorder } from './audit/recorder.ts'
 import { refusedConnection } from './audit/refused-connection.ts'
+import { Authorizer } from './authorization/authorizer.ts'
+import { readExecBody } from './authorization/exec-body.ts'
+import { AUTHORIZER_HEADERS, incomingRequestOf } from './authorization/incoming-request.ts'
+import { OpenConnections } from './authorization/open-connections.ts'
+import { RequestTable } from './authorization/request-table.ts'
 import type { ClusterAccess } from './cluster-access.ts'
-import { arrivalOf, DOOR_HEADERS } from './door/arrival.ts'
-import { Door } from './door/door.ts'
-import { readExecBody } from './door/exec-body.ts'
-import { OpenConnections } from './door/open-connections.ts'
-import { RequestTable } from './door/request-table.ts'
 import { BrokenExecs } from './engine/broken-execs.ts'
 import { FailedLookUps, lookedUpImage } from './engine/failed-look-ups.ts'
 import { passRaw } from './engine/pass-raw.ts'
 import { passThrough } from './engine/pass-through.ts'
 import { EventHub } from './event-hub.ts'
+import type { AuthorizedRequest, Origin, Via } from './http/authorized-request.ts'
 import { Call, readBody, sendError } from './http/call.ts'
 import { managerCaller } from './http/caller-header.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
@@ -47,7 +48,6 @@ import {
 import type { RequestName } from './http/request-name.ts'
 import { RoutePlaces } from './http/route-places.ts'
 import { isOwnPath, type Route } from './http/router.ts'
-import type { Origin, Via, Visit } from './http/visit.ts'
 import type { ServerContext } from './server-context.ts'
 import { ClusterEngines } from './view/cluster-engines.ts'
 import { ClusterView } from './view/cluster-view.ts'
@@ -83,7 +83,7 @@ export class ApiServer {
   readonly #lookUps: FailedLookUps
   readonly #events: EventHub
   readonly #table: RequestTable
-  readonly #door: Door
+  readonly #authorizer: Authorizer
   readonly #connections: OpenConnections
   readonly #places: RoutePlaces
   readonly #recorder: Recorder
@@ -123,7 +123,7 @@ export class ApiServer {
     this.#table = new RequestTable(apiRoutes(context, options.supportBundle))
     const file = options.auditFile === undefined ? undefined : new AuditFile({ ...options, path: options.auditFile })
     this.#recorder = new Recorder({ ...options, file })
-    this.#door = new Door({ ...options, table: this.#table, recorder: this.#recorder })
+    this.#authorizer = new Authorizer({ ...options, table: this.#table, recorder: this.#recorder })
     this.#connections = new OpenConnections(options)
     // Requests have no time limit, because uploads (build, load) can take long.
     this.#http = createServer({ requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS })
@@ -189,7 +189,7 @@ export class ApiServer {
   /** Call this when this node's state (inactive, worker, manager …) or the known leader has changed. */
   clusterChanged(): void {
     this.#recorder.refresh()
-    this.#door.refresh()
+    this.#authorizer.refresh()
     this.#events.refresh()
   }
 
@@ -203,7 +203,7 @@ export class ApiServer {
   async close(): Promise<void> {
     this.#brokenExecs.close()
     this.#events.close()
-    this.#door.close()
+    this.#authorizer.close()
     await this.#listeners.close()
     this.#http.close()
     await this.#recorder.close()
@@ -231,36 +231,37 @@ export class ApiServer {
   async #serveRaw(origin: Origin, parse: () => RawRequest): Promise<void> {
     try {
       const given = parse()
-      const arrival = arrivalOf(origin, given, (name) => headerOf(given, name))
-      const request = withoutHeaders(given, DOOR_HEADERS)
-      await this.#door.enter(arrival, (visit) => this.#directRaw(visit, request), { isRaw: true })
+      const incoming = incomingRequestOf(origin, given, (name) => headerOf(given, name))
+      const request = withoutHeaders(given, AUTHORIZER_HEADERS)
+      await this.#authorizer.enter(incoming, (authorized) => this.#directRaw(authorized, request), { isRaw: true })
     } catch (error) {
       refuseRaw(origin.connection, error)
     }
   }
 
   /** @returns the status of the response */
-  async #directRaw(visit: Visit, request: RawRequest): Promise<number> {
-    if (isOwnPath(visit.target.path)) throw pageNotFound()
-    const version = acceptedMinor(visit.target.minor, (await this.#engine.knownLimits()).newestMinor)
-    this.#brokenExecs.watch(visit, request.client)
-    if (visit.rights.role !== 'admin') return this.#ownTasks.serveRaw(visit, request, version)
-    if (visit.seesCluster && this.#clusterView.concerns(visit)) return this.#clusterView.serveRaw(visit, request)
+  async #directRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
+    if (isOwnPath(authorized.target.path)) throw pageNotFound()
+    const version = acceptedMinor(authorized.target.minor, (await this.#engine.knownLimits()).newestMinor)
+    this.#brokenExecs.watch(authorized, request.client)
+    if (authorized.rights.role !== 'admin') return this.#ownTasks.serveRaw(authorized, request, version)
+    if (authorized.seesCluster && this.#clusterView.concerns(authorized))
+      return this.#clusterView.serveRaw(authorized, request)
     return passRaw(this.#engine, request, await readRawBody(request))
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, origin: Origin): Promise<void> {
     try {
-      const arrival = arrivalOf(origin, request, (name) => request.headers[name]?.toString())
-      for (const name of DOOR_HEADERS) delete request.headers[name]
-      const { path, minor } = arrival.target
+      const incoming = incomingRequestOf(origin, request, (name) => request.headers[name]?.toString())
+      for (const name of AUTHORIZER_HEADERS) delete request.headers[name]
+      const { path, minor } = incoming.target
       // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
       const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
       this.#setHeaders(response, newestMinor)
-      await this.#door.enter(arrival, async (visit) => {
-        const { as } = visit.caller
+      await this.#authorizer.enter(incoming, async (authorized) => {
+        const { as } = authorized.caller
         if (as !== undefined) response.setHeader(AS_HEADER, encodeURIComponent(as))
-        await this.#direct(visit, request, response, acceptedMinor(minor, newestMinor))
+        await this.#direct(authorized, request, response, acceptedMinor(minor, newestMinor))
         return response.statusCode
       })
     } catch (error) {
@@ -269,21 +270,26 @@ export class ApiServer {
   }
 
   /** Hands a request to whoever answers it. Only an admin's reaches the cluster's view, or an engine as it is. */
-  async #direct(visit: Visit, request: IncomingMessage, response: ServerResponse, version: number): Promise<void> {
-    const { route, rights, name } = visit
+  async #direct(
+    authorized: AuthorizedRequest,
+    request: IncomingMessage,
+    response: ServerResponse,
+    version: number,
+  ): Promise<void> {
+    const { route, rights, name } = authorized
     this.#lookUps.mark(request)
-    this.#brokenExecs.refuseExitCode(visit)
+    this.#brokenExecs.refuseExitCode(authorized)
     if (rights.role !== 'admin') {
-      if (route && name.object !== 'container') return this.#answer(visit, route, request, response, version)
-      return this.#ownTasks.serve(visit, request, response, version)
+      if (route && name.object !== 'container') return this.#answer(authorized, route, request, response, version)
+      return this.#ownTasks.serve(authorized, request, response, version)
     }
-    if (visit.seesCluster && this.#clusterView.concerns(visit))
-      return this.#clusterView.serve(visit, request, response, version)
-    if (route) return this.#answer(visit, route, request, response, version)
-    if (visit.via === 'forwarded' || isOwnPath(visit.target.path)) throw pageNotFound()
-    const image = lookedUpImage(visit)
+    if (authorized.seesCluster && this.#clusterView.concerns(authorized))
+      return this.#clusterView.serve(authorized, request, response, version)
+    if (route) return this.#answer(authorized, route, request, response, version)
+    if (authorized.via === 'forwarded' || isOwnPath(authorized.target.path)) throw pageNotFound()
+    const image = lookedUpImage(authorized)
     if (image !== undefined) return this.#lookUps.lookUp(image, request, response)
-    return passThrough(this.#engine, request, response, await readExecBody(visit, request))
+    return passThrough(this.#engine, request, response, await readExecBody(authorized, request))
   }
 
   #setHeaders(response: ServerResponse, newestMinor: number): void {
@@ -294,7 +300,7 @@ export class ApiServer {
   }
 
   async #answer(
-    visit: Visit,
+    authorized: AuthorizedRequest,
     route: Route,
     request: IncomingMessage,
     response: ServerResponse,
@@ -304,8 +310,8 @@ export class ApiServer {
       ? Buffer.alloc(0)
       : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
     const { random } = this.#options
-    const call = new Call({ visit, request, response, version, body, random })
-    visit.trail.identify(call.objectId)
+    const call = new Call({ authorized, request, response, version, body, random })
+    authorized.trail.identify(call.objectId)
     switch (route.place) {
       case 'node':
         return route.handle(call)

@@ -6,7 +6,7 @@ import { Overview } from '../../../manager/control/overview.ts'
 import { forbidden, rightsOf } from '../../../manager/people/rights-of.ts'
 import { wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StateAccess } from '../access/state-access.ts'
-import { CURRENT_MS, isCurrent } from '../door/is-current.ts'
+import { CURRENT_MS, isCurrent } from '../authorization/is-current.ts'
 import { type Call, flagParameter, sendJson, writeChunk } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { type ManagerState, sightOf } from '../node-state.ts'
@@ -35,8 +35,8 @@ export function overviewRoutes(server: ServerContext<StateAccess>): readonly Rou
 async function follow({ cluster, clock }: ServerContext<StateAccess>, call: Call, first: ManagerState): Promise<void> {
   const { response, signal } = call
   const store = wholeView(first.view)
-  // The door ends a request only when its caller loses a right. After a gain, the picture would lack stacks.
-  call.visit.require(() => {
+  // The authorizer ends a request only when its caller loses a right. After a gain, the picture would lack stacks.
+  call.authorized.require(() => {
     if (!isDeepStrictEqual(rightsOf(store, call.caller, clock.wallMs()), call.rights))
       throw forbidden('changed', 'your rights have changed')
   })

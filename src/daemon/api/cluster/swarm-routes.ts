@@ -135,7 +135,7 @@ export function enginesSwarmProblem(engine: Engine, info: Readonly<Record<string
 
 async function init(server: Server, call: Call): Promise<void> {
   const body = decodeJson(call, initDecoder)
-  if (body.ForceNewCluster) call.visit.trail.notes('--force-new-cluster')
+  if (body.ForceNewCluster) call.authorized.trail.notes('--force-new-cluster')
   const state = call.state()
   if (!isFree(state) && !body.ForceNewCluster) throw swarmExists()
   // ForceNewCluster starts from a manager's state, so it is refused on a worker. On a machine in no cluster, the flag has no effect.

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { RecentMap } from '../../../lib/recent-map.ts'
-import type { Visit } from '../http/visit.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 
 /** A client asks at once, so only the execs of one outage have to be kept. */
 const BROKEN_KEPT = 1024
@@ -28,7 +28,7 @@ export class BrokenExecs {
   }
 
   /** Call this with each request that takes over its connection. */
-  watch({ name, id }: Visit, client: Duplex): void {
+  watch({ name, id }: AuthorizedRequest, client: Duplex): void {
     if (name.path !== '/exec/{id}/start') return
     client.on('error', (error) => {
       if (errorCode(error) === 'OUTPUT_LOST') this.#broken.set(id, true)
@@ -48,7 +48,7 @@ export class BrokenExecs {
   }
 
   /** Fails once, so that a client can still wait for the command's end. @throws {CodedError} OUTPUT_LOST */
-  refuseExitCode({ name, id }: Visit): void {
+  refuseExitCode({ name, id }: AuthorizedRequest): void {
     if (name.path !== '/exec/{id}/json' || !this.#broken.get(id)) return
     this.#broken.set(id, false)
     throw outputLost()

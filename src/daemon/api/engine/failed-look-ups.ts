@@ -8,8 +8,8 @@ import { printable } from '../../../lib/escape-units.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { type Call, sendText } from '../http/call.ts'
-import type { Visit } from '../http/visit.ts'
 
 export interface FailedLookUp {
   readonly image: string
@@ -60,7 +60,7 @@ export class FailedLookUps {
 }
 
 /** The image whose digest the request asks for; undefined for all other requests. */
-export function lookedUpImage({ method, target }: Visit): string | undefined {
+export function lookedUpImage({ method, target }: AuthorizedRequest): string | undefined {
   return method === 'GET' ? /^\/distribution\/(.+)\/json$/.exec(target.path)?.[1] : undefined
 }
 

@@ -1,5 +1,5 @@
 // Passes on a request that takes over its connection. The client's bytes flow only after the engine has taken over too. Otherwise the
-// engine would read them as further requests, which the door has not seen.
+// engine would read them as further requests, which the authorizer has not seen.
 
 import type { Duplex } from 'node:stream'
 import { CodedError } from '../../../lib/errors.ts'

@@ -14,19 +14,19 @@ import type { Random } from '../../../lib/random.ts'
 import { shortMessage } from '../../../lib/short-message.ts'
 import type { Removal } from '../../../manager/control/context.ts'
 import type { Target } from '../../engine/api-version.ts'
-import type { Visit } from './visit.ts'
+import type { AuthorizedRequest } from './authorized-request.ts'
 
-export interface CallOptions extends Pick<Call, 'visit' | 'request' | 'response' | 'version' | 'body'> {
+export interface CallOptions extends Pick<Call, 'authorized' | 'request' | 'response' | 'version' | 'body'> {
   readonly random: Random
 }
 
 const OBJECT_ID = /^[0-9a-z]{25}$/
 
 export class Call implements Target {
-  readonly visit: Visit
+  readonly authorized: AuthorizedRequest
   readonly caller: Caller
   readonly rights: Rights
-  readonly state: Visit['state']
+  readonly state: AuthorizedRequest['state']
   readonly minor: number | undefined
   readonly path: string
   readonly query: URLSearchParams
@@ -54,22 +54,22 @@ export class Call implements Target {
   readonly removal: Removal
   #signal: AbortSignal | undefined
 
-  constructor({ visit, request, response, version, body, random }: CallOptions) {
-    const { target } = visit
-    const forwarded = visit.via === 'forwarded'
-    this.visit = visit
-    this.caller = visit.caller
-    this.rights = visit.rights
-    this.state = visit.state
+  constructor({ authorized, request, response, version, body, random }: CallOptions) {
+    const { target } = authorized
+    const forwarded = authorized.via === 'forwarded'
+    this.authorized = authorized
+    this.caller = authorized.caller
+    this.rights = authorized.rights
+    this.state = authorized.state
     this.minor = target.minor
     this.path = target.path
     this.query = target.query
     this.search = target.search
     this.request = request
     this.response = response
-    this.method = visit.method
+    this.method = authorized.method
     this.version = version
-    this.id = visit.id
+    this.id = authorized.id
     this.body = body
     this.forwarded = forwarded
     // Only managers bring these ids along: clients cannot choose them.

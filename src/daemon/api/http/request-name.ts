@@ -29,7 +29,7 @@ export interface RequestName {
   readonly method: string
   /** without version; `{id}` stands for the object */
   readonly path: string
-  /** The door refuses a caller who may not do this. Rules for single objects come on top. */
+  /** The authorizer refuses a caller who may not do this. Rules for single objects come on top. */
   readonly action: Action
   readonly object: RequestObject
   /**

@@ -11,7 +11,7 @@ import { decodeJson } from './call.ts'
 /** @throws {CodedError} FAILED_PRECONDITION */
 export function requireKnownSettings(view: StoreView, call: Call): void {
   if ((view.cluster()?.featureLevel ?? 0) >= OWN_FEATURE_LEVEL) return
-  const path = call.visit.route?.path
+  const path = call.authorized.route?.path
   if (path !== '/services/create' && path !== '/services/{id}/update') return
   const stored = path === '/services/create' ? undefined : findOptional(view, 'service', call.id)
   requireServiceLabelLevels(view, decodeJson(call, serviceSpecDecoder), stored?.spec)

@@ -52,17 +52,17 @@ export class RoutePlaces {
         // Checks that this manager still leads: a leader that has lost the connection to the other managers has old
         // state.
         if (call.method === 'GET') await this.#readIndex(call)
-        call.visit.confirm()
+        call.authorized.confirm()
         await handle(requireManager(call.state()))
         return 'answered'
       }
-      call.visit.confirm()
+      call.authorized.confirm()
       if (manager.leader === undefined) return 'retry'
       requireKnownSettings(manager.view, call)
       // An older leader keeps no records.
       const leaderRecords = hasFeature(manager.view.cluster(), 'people')
       const result = await forward(cluster, clock, manager.leader, call, url)
-      if (result === 'answered' && leaderRecords) call.visit.trail.leftToLeader()
+      if (result === 'answered' && leaderRecords) call.authorized.trail.leftToLeader()
       return result
     })
   }

@@ -18,11 +18,11 @@ import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { passRaw } from '../engine/pass-raw.ts'
 import { passThrough } from '../engine/pass-through.ts'
 import type { EventHub } from '../event-hub.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { readBody, sendText } from '../http/call.ts'
 import { callerHeader } from '../http/caller-header.ts'
 import { eventFormat } from '../http/event-format.ts'
 import { type RawRequest, readRawBody } from '../http/raw-request.ts'
-import type { Visit } from '../http/visit.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
 import { type ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
 import { streamClusterEvents } from './cluster-events.ts'
@@ -72,7 +72,7 @@ export class ClusterView {
   }
 
   /** Whether the answer to this request is different in the cluster's view. */
-  concerns({ method, target: { path }, state }: Visit): boolean {
+  concerns({ method, target: { path }, state }: AuthorizedRequest): boolean {
     // Only managers know the other nodes, so /info on any other machine describes that machine alone.
     if (path === '/info' && state().kind !== 'manager') return false
     return (
@@ -85,15 +85,20 @@ export class ClusterView {
   }
 
   /** @param minor the API version to answer in */
-  async serve(visit: Visit, request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
+  async serve(
+    authorized: AuthorizedRequest,
+    request: IncomingMessage,
+    response: ServerResponse,
+    minor: number,
+  ): Promise<void> {
     const { clock, events: hub, ownSocket } = this.#options
-    const target = { ...visit.target, minor }
-    const state = requireManager(visit.state())
-    const listing = listingPath(visit.method, target.path)
+    const target = { ...authorized.target, minor }
+    const state = requireManager(authorized.state())
+    const listing = listingPath(authorized.method, target.path)
     if (listing !== undefined)
       return sendListing(this.#engines, { view: state.view, self: state.nodeId }, listing, target, response)
     if (target.path === '/events') {
-      const isManager = () => visit.state().kind === 'manager'
+      const isManager = () => authorized.state().kind === 'manager'
       return streamClusterEvents({ engines: this.#engines, hub, clock, isManager }, state, target, {
         response,
         format: eventFormat(request, minor),
@@ -105,23 +110,23 @@ export class ClusterView {
         `${request.method} ${target.path} needs one machine, but this connection shows the whole cluster: use the machine's own socket (docker -H ${ownSocket()} …, without the header X-Swarmd-View)`,
       )
     }
-    const { engine, url, place } = await this.#find({ ...visit, target })
+    const { engine, url, place } = await this.#find({ ...authorized, target })
     if (request.method === 'POST' && target.path.endsWith('/exec') && place) {
       const body = parseJson((await readBody(request)).toString('utf8'))
-      visit.trail.runs(body)
-      const answer = await engine.post(await engine.versionedUrl(url), body, callerHeader(visit.caller))
+      authorized.trail.runs(body)
+      const answer = await engine.post(await engine.versionedUrl(url), body, callerHeader(authorized.caller))
       this.#rememberExec(answer, place.nodeId)
       return sendText({ response }, answer.status, 'application/json', answer.body)
     }
     request.url = url
-    Object.assign(request.headers, callerHeader(visit.caller))
+    Object.assign(request.headers, callerHeader(authorized.caller))
     await passThrough(engine, request, response)
   }
 
   /** @returns the status of the node's response */
-  async serveRaw(visit: Visit, request: RawRequest): Promise<number> {
-    const { engine, url } = await this.#find(visit)
-    const headers = [...request.headers, ...Object.entries(callerHeader(visit.caller))]
+  async serveRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
+    const { engine, url } = await this.#find(authorized)
+    const headers = [...request.headers, ...Object.entries(callerHeader(authorized.caller))]
     return await passRaw(engine, { ...request, url, headers }, await readRawBody(request))
   }
 
@@ -132,10 +137,10 @@ export class ClusterView {
    * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
    */
   async #find(
-    visit: Visit,
+    authorized: AuthorizedRequest,
   ): Promise<{ readonly engine: Engine; readonly url: string; readonly place?: { readonly nodeId: string } }> {
-    const { target, method } = visit
-    const state = requireManager(visit.state())
+    const { target, method } = authorized
+    const state = requireManager(authorized.state())
     const version = versionPrefix(target.minor)
     const exec = ONE_EXEC.exec(target.path)?.[1]
     if (exec !== undefined) {
@@ -160,7 +165,7 @@ export class ClusterView {
     const [kind, match] = objectOf(target.path)
     const [, given = '', action] = match
     const { engine, nodeId, reference } = await this.#place(state, kind, decoded(given), method === 'GET')
-    if (kind === 'container' && /^[0-9a-f]{64}$/.test(reference)) visit.trail.concerns(kind, reference)
+    if (kind === 'container' && /^[0-9a-f]{64}$/.test(reference)) authorized.trail.concerns(kind, reference)
     const suffix = action === undefined ? '' : `/${action}`
     const url = `${version}/${kind}s/${encodeURIComponent(reference)}${suffix}${target.search}`
     return { engine, url, place: { nodeId } }

@@ -18,10 +18,10 @@ import type { Engine } from '../../engine/engine.ts'
 import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { passRaw } from '../engine/pass-raw.ts'
 import { relay } from '../engine/pass-through.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { MAX_BODY_BYTES, readBody, sendJson, sendText } from '../http/call.ts'
 import { callerHeader } from '../http/caller-header.ts'
 import { type Header, headerOf, type RawRequest, readRawBody } from '../http/raw-request.ts'
-import type { Visit } from '../http/visit.ts'
 import { requireManager } from '../node-state.ts'
 import type { ClusterEngines } from './cluster-engines.ts'
 import { EXECS_KEPT, findTask } from './cluster-view.ts'
@@ -74,99 +74,112 @@ export class OwnTasks {
   }
 
   /** @param minor the API version to answer in */
-  async serve(visit: Visit, request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
+  async serve(
+    authorized: AuthorizedRequest,
+    request: IncomingMessage,
+    response: ServerResponse,
+    minor: number,
+  ): Promise<void> {
     const body = (await readBody(request)).toString('utf8')
-    const { method, target, name } = visit
-    const { view } = requireManager(visit.state())
+    const { method, target, name } = authorized
+    const { view } = requireManager(authorized.state())
     const pass = ({ engine, path }: Place, end: string, parameters: readonly string[], json?: object) => {
       const query = new URLSearchParams([...target.query].filter(([key]) => parameters.includes(key)))
       const url = `${versionPrefix(minor)}${path}/${end}?${query.toString()}`
       const bytes = Buffer.from(json ? JSON.stringify(json) : '')
-      return relay(engine, { method, url, headers: Object.fromEntries(headersOf(visit, bytes)), body: bytes }, response)
+      return relay(
+        engine,
+        { method, url, headers: Object.fromEntries(headersOf(authorized, bytes)), body: bytes },
+        response,
+      )
     }
     switch (name.path) {
       case '/containers/json':
         return sendJson({ response }, 200, listTaskContainers(view, target.query, this.#clock.wallMs()))
       case '/containers/{id}/json':
-        return sendJson({ response }, 200, inspectTaskContainer(view, taskNamed(view, visit.id)))
+        return sendJson({ response }, 200, inspectTaskContainer(view, taskNamed(view, authorized.id)))
       case '/containers/{id}/logs':
         // With the log option `env`, the details of a line are values of the environment.
-        return pass(this.#container(visit, view), 'logs', [
+        return pass(this.#container(authorized, view), 'logs', [
           ...LOG_PARAMETERS,
-          ...(seesEnvironment(visit.rights) ? ['details'] : []),
+          ...(seesEnvironment(authorized.rights) ? ['details'] : []),
         ])
       case '/containers/{id}/stats':
-        return pass(this.#container(visit, view), 'stats', ['stream', 'one-shot'])
+        return pass(this.#container(authorized, view), 'stats', ['stream', 'one-shot'])
       case '/containers/{id}/exec':
-        return this.#createExec(visit, this.#container(visit, view), decodeBody(execDecoder, body), { response, minor })
+        return this.#createExec(authorized, this.#container(authorized, view), decodeBody(execDecoder, body), {
+          response,
+          minor,
+        })
       case '/exec/{id}/start':
-        return pass(this.#exec(visit, view), 'start', [], decodeBody(startDecoder, body))
+        return pass(this.#exec(authorized, view), 'start', [], decodeBody(startDecoder, body))
       case '/exec/{id}/resize':
-        return pass(this.#exec(visit, view), 'resize', ['h', 'w'])
+        return pass(this.#exec(authorized, view), 'resize', ['h', 'w'])
       case '/exec/{id}/json':
-        return pass(this.#exec(visit, view), 'json', [])
+        return pass(this.#exec(authorized, view), 'json', [])
       case '/images/{id}/json':
         // `docker inspect NAME` asks for an image first, and would stop at a refusal.
-        throw new CodedError('NO_SUCH_OBJECT', `No such image: ${visit.id}`)
+        throw new CodedError('NO_SUCH_OBJECT', `No such image: ${authorized.id}`)
       default:
         throw forbidden('engine', `only admins may send ${method} ${name.path} to an engine`)
     }
   }
 
   /** @returns the status of the engine's response */
-  async serveRaw(visit: Visit, request: RawRequest, minor: number): Promise<number> {
-    if (visit.name.path !== '/exec/{id}/start') {
+  async serveRaw(authorized: AuthorizedRequest, request: RawRequest, minor: number): Promise<number> {
+    if (authorized.name.path !== '/exec/{id}/start') {
       throw forbidden('engine', 'only admins may take over a connection, except to start an exec')
     }
     const given = await readRawBody(request)
     if (!given) throw refusal(`the body needs a Content-Length of at most ${MAX_BODY_BYTES}`)
     const body = Buffer.from(JSON.stringify(decodeBody(startDecoder, given.toString('utf8'))))
-    const { engine, path } = this.#exec(visit, requireManager(visit.state()).view)
-    const headers = [...headersOf(visit, body), ...(headerOf(request, 'upgrade') === undefined ? [] : UPGRADE)]
+    const { engine, path } = this.#exec(authorized, requireManager(authorized.state()).view)
+    const headers = [...headersOf(authorized, body), ...(headerOf(request, 'upgrade') === undefined ? [] : UPGRADE)]
     const url = `${versionPrefix(minor)}${path}/start`
     return await passRaw(engine, { method: 'POST', url, headers, client: request.client }, body)
   }
 
-  #container(visit: Visit, view: StoreView): Place {
-    const task = taskNamed(view, visit.id)
-    return this.#place(visit, task, `/containers/${encodeURIComponent(containerIdOf(task))}`)
+  #container(authorized: AuthorizedRequest, view: StoreView): Place {
+    const task = taskNamed(view, authorized.id)
+    return this.#place(authorized, task, `/containers/${encodeURIComponent(containerIdOf(task))}`)
   }
 
-  #exec(visit: Visit, view: StoreView): Place {
-    const exec = this.#execs.get(visit.id)
-    const task = exec?.creator === creatorOf(visit) ? view.get('task', exec.taskId) : undefined
-    if (!task) throw new CodedError('NO_SUCH_OBJECT', `No such exec instance: ${visit.id}`)
-    return this.#place(visit, task, `/exec/${encodeURIComponent(visit.id)}`)
+  #exec(authorized: AuthorizedRequest, view: StoreView): Place {
+    const exec = this.#execs.get(authorized.id)
+    const task = exec?.creator === creatorOf(authorized) ? view.get('task', exec.taskId) : undefined
+    if (!task) throw new CodedError('NO_SUCH_OBJECT', `No such exec instance: ${authorized.id}`)
+    return this.#place(authorized, task, `/exec/${encodeURIComponent(authorized.id)}`)
   }
 
-  #place(visit: Visit, task: Task, path: string): Place {
-    visit.trail.concerns('container', containerIdOf(task))
-    visit.require(() => {
-      const { view } = requireManager(visit.state())
+  #place(authorized: AuthorizedRequest, task: Task, path: string): Place {
+    authorized.trail.concerns('container', containerIdOf(task))
+    authorized.require(() => {
+      const { view } = requireManager(authorized.state())
       // The last lines of a task may still be on their way when the task has left the store.
       const isGone = wholeView(view).get('task', task.id) === undefined
       if (!isGone && !view.get('task', task.id)) throw noSuchContainer(taskName(task))
-      if (visit.name.action === 'exec') requireConfined(wholeView(view), task)
+      if (authorized.name.action === 'exec') requireConfined(wholeView(view), task)
     })
-    const node = requireManager(visit.state()).view.get('node', task.nodeId)
+    const node = requireManager(authorized.state()).view.get('node', task.nodeId)
     if (!node) throw new CodedError('NODE_UNREACHABLE', `the node of task ${taskName(task)} has left the cluster`)
     return { engine: this.#engines.of(node), path, taskId: task.id }
   }
 
   async #createExec(
-    visit: Visit,
+    authorized: AuthorizedRequest,
     { engine, path, taskId }: Place,
     config: ExecConfig,
     { response, minor }: { readonly response: ServerResponse; readonly minor: number },
   ): Promise<void> {
-    visit.trail.runs(config)
+    authorized.trail.runs(config)
     if (config.Privileged) {
       throw forbidden('privileged-exec', 'only admins may run a privileged command, because it would reach the host')
     }
-    await visit.trail.commit()
+    await authorized.trail.commit()
     const url = await engine.versionedPath(minor, `${path}/exec`)
-    const { status, body } = await engine.post(url, config, callerHeader(visit.caller))
-    if (status === 201) this.#execs.set(asText(asObject(parseJson(body)).Id), { taskId, creator: creatorOf(visit) })
+    const { status, body } = await engine.post(url, config, callerHeader(authorized.caller))
+    if (status === 201)
+      this.#execs.set(asText(asObject(parseJson(body)).Id), { taskId, creator: creatorOf(authorized) })
     sendText({ response }, status, 'application/json', body)
   }
 }
@@ -183,12 +196,12 @@ const UPGRADE: readonly Header[] = [
   ['Upgrade', 'tcp'],
 ]
 
-function headersOf({ caller }: Visit, body: Buffer): readonly Header[] {
+function headersOf({ caller }: AuthorizedRequest, body: Buffer): readonly Header[] {
   const content = { 'content-type': 'application/json', 'content-length': String(body.length) }
   return Object.entries({ host: 'docker', ...content, ...callerHeader(caller) })
 }
 
-function creatorOf({ caller }: Visit): string {
+function creatorOf({ caller }: AuthorizedRequest): string {
   return JSON.stringify([caller.identity, caller.as])
 }
 

@@ -1,24 +1,24 @@
-// A request as it comes to the door: who sends it, and by which way.
+// A request as it comes to the authorizer: who sends it, and by which way.
 
 import { AS_HEADER } from '../../../api/people/caller.ts'
 import { forbidden } from '../../../manager/people/rights-of.ts'
 import { parseTarget } from '../../engine/api-version.ts'
+import type { IncomingRequest, Origin } from '../http/authorized-request.ts'
 import { CALLER_HEADER, parseCaller } from '../http/caller-header.ts'
 import { decodePart } from '../http/router.ts'
-import type { Arrival, Origin } from '../http/visit.ts'
 
 const MAX_NAME_CHARACTERS = 256
 const VIEW_HEADER = 'x-swarmd-view'
 
-/** These headers are for this door alone, and must not be passed on. */
-export const DOOR_HEADERS: readonly string[] = [CALLER_HEADER, AS_HEADER, VIEW_HEADER]
+/** These headers are for this authorizer alone, and must not be passed on. */
+export const AUTHORIZER_HEADERS: readonly string[] = [CALLER_HEADER, AS_HEADER, VIEW_HEADER]
 
 /** @throws {CodedError} FORBIDDEN */
-export function arrivalOf(
+export function incomingRequestOf(
   origin: Origin,
   { method = 'GET', url = '/' }: { readonly method?: string | undefined; readonly url?: string | undefined },
   header: (name: string) => string | undefined,
-): Arrival {
+): IncomingRequest {
   const { connection, caller, via } = origin
   const as = header(AS_HEADER)
   // A manager that knows this header turns it into a part of the caller.

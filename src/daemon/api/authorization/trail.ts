@@ -10,8 +10,8 @@ import { changedObjects } from '../../../manager/audit/audited-objects.ts'
 import { type AuditedRequest, auditedProposer, doneRecord } from '../../../manager/audit/audited-proposer.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
 import type { Recorder } from '../audit/recorder.ts'
+import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 import { asksForRetry } from '../http/call.ts'
-import type { Arrival, NamedRequest } from '../http/visit.ts'
 import type { ManagerState } from '../node-state.ts'
 import { isRecorded, namedObjects, programOf, requestText } from './recorded-request.ts'
 
@@ -27,7 +27,7 @@ export interface TrailOptions {
 }
 
 export class Trail {
-  readonly #request: Arrival & NamedRequest
+  readonly #request: IncomingRequest & NamedRequest
   readonly #options: TrailOptions
   readonly #startMs: number
   #id: string | undefined
@@ -38,7 +38,7 @@ export class Trail {
   #hasRecord = false
   #isLeaders = false
 
-  constructor(request: Arrival & NamedRequest, options: TrailOptions) {
+  constructor(request: IncomingRequest & NamedRequest, options: TrailOptions) {
     this.#request = request
     this.#options = options
     this.#startMs = options.clock.wallMs()

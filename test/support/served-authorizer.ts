@@ -38,7 +38,7 @@ export interface ServedNode {
   socketOf(name: string, options?: { readonly clusterView?: boolean }): Promise<string>
 }
 
-export interface ServedDoor {
+export interface ServedAuthorizer {
   readonly leader: ServedNode
   readonly follower: ServedNode
   readonly worker: ServedNode
@@ -48,7 +48,7 @@ interface Test {
   teardown(handler: () => Promise<void> | void): void
 }
 
-export async function serveDoor(test: Test, clock: Clock = new SystemClock()): Promise<ServedDoor> {
+export async function serveAuthorizer(test: Test, clock: Clock = new SystemClock()): Promise<ServedAuthorizer> {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-door-'))
   test.teardown(() => rmSync(folder, { recursive: true }))
   const leader = await serveNode(test, await ApiCluster.inSwarm(), join(folder, 'leader'), clock)

@@ -2,11 +2,14 @@
 
 import type { IncomingMessage } from 'node:http'
 import { parseJson } from '../../engine/engine-json.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { readBody } from '../http/call.ts'
-import type { Visit } from '../http/visit.ts'
 
 /** @returns undefined for any other request, whose body is left unread */
-export async function readExecBody({ name, trail }: Visit, request: IncomingMessage): Promise<Buffer | undefined> {
+export async function readExecBody(
+  { name, trail }: AuthorizedRequest,
+  request: IncomingMessage,
+): Promise<Buffer | undefined> {
   if (name.path !== '/containers/{id}/exec') return undefined
   const body = await readBody(request)
   trail.runs(parseJson(body.toString('utf8')))

@@ -2,7 +2,7 @@
 
 import type { AuditedObject } from '../../../api/audit.ts'
 import { isRecord } from '../../../api/spec-equality.ts'
-import type { Arrival, NamedRequest } from '../http/visit.ts'
+import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 
 /** Other parameters may hold secrets: `buildargs`, or a URL with a password. */
 const KEPT_PARAMETERS: ReadonlySet<string> = new Set([
@@ -23,7 +23,10 @@ const KEPT_PARAMETERS: ReadonlySet<string> = new Set([
 const IDLE = /^\/(?:containers|exec)\/.+\/(?:wait|resize)$/
 const ENGINE_OBJECT = /^\/(container|volume)s\/(?!(?:create|prune|json)$)([^/]+)/
 
-export function isRecorded({ caller, method, target, name }: Arrival & NamedRequest, isRefused: boolean): boolean {
+export function isRecorded(
+  { caller, method, target, name }: IncomingRequest & NamedRequest,
+  isRefused: boolean,
+): boolean {
   // With each deployment, clients ask for the digests of images, and continue if they are refused.
   if (method === 'GET' && target.path.startsWith('/distribution/')) return false
   if (isRefused) return true
@@ -32,14 +35,14 @@ export function isRecorded({ caller, method, target, name }: Arrival & NamedRequ
   return method !== 'GET' && method !== 'HEAD' && name.action !== 'read' && !IDLE.test(target.path)
 }
 
-export function requestText({ method, target: { path, search, query } }: Arrival): string {
+export function requestText({ method, target: { path, search, query } }: IncomingRequest): string {
   const kept = search === '' ? [] : [...query].filter(([name, value]) => value !== '' && KEPT_PARAMETERS.has(name))
   const parameters = kept.map(([name, value]) => `${name}=${value.replace(/[%&]/g, encodeURIComponent)}`)
   return `${method} ${path}${kept.length > 0 ? `?${parameters.join('&')}` : ''}`
 }
 
 /** The object as the client has named it. */
-export function namedObjects({ name, id, target }: Arrival & NamedRequest): readonly AuditedObject[] {
+export function namedObjects({ name, id, target }: IncomingRequest & NamedRequest): readonly AuditedObject[] {
   if (name.object !== 'machine') return [{ Kind: name.object, Name: id || undefined }]
   const [, Kind, Name] = ENGINE_OBJECT.exec(target.path) ?? []
   return Kind === undefined ? [] : [{ Kind, Name }]

@@ -3,16 +3,16 @@
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { ADMIN, covers, type Rights } from '../../../api/people/rights.ts'
 import { forbidden, rightsOf } from '../../../manager/people/rights-of.ts'
-import type { Arrival, NamedRequest } from '../http/visit.ts'
+import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 import { type ClusterState, notLeader, requireManager } from '../node-state.ts'
 
-type Request = Arrival & NamedRequest
+type Request = IncomingRequest & NamedRequest
 
 /** Enough for a ping, from which a client learns that this node is no manager. */
 const NO_STACKS: Rights = { role: 'viewer', stacks: [] }
 
 /** Whether the store has no say: the caller is always an admin, or the manager at the other end of the tunnel has decided. */
-export function isBeyondRoles({ caller, via }: Arrival): boolean {
+export function isBeyondRoles({ caller, via }: IncomingRequest): boolean {
   return via === 'tunnel' || (caller.identity.kind === 'machine' && caller.as === undefined)
 }
 

@@ -6,32 +6,32 @@ import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import { requireAction } from '../../../manager/people/require-action.ts'
 import type { StateAccess } from '../access/state-access.ts'
-import type { Arrival, Visit } from '../http/visit.ts'
+import type { AuthorizedRequest, IncomingRequest } from '../http/authorized-request.ts'
 import { isBeyondRoles, requireKept, rightsFor } from './admission.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
-import { OpenVisits } from './open-visits.ts'
+import { OpenRequests } from './open-requests.ts'
+import { requestState } from './request-state.ts'
 import type { RequestTable } from './request-table.ts'
 import { type Outcome, Trail, type TrailOptions } from './trail.ts'
-import { visitState } from './visit-state.ts'
 
-export interface DoorOptions extends TrailOptions {
+export interface AuthorizerOptions extends TrailOptions {
   readonly table: RequestTable
   readonly cluster: StateAccess
   readonly log: Log
 }
 
-type Entered = Omit<Visit, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
+type Entered = Omit<AuthorizedRequest, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
 
 /** After this wait, an admin is served with the rights that this manager knows: he must be able to repair a cluster without a quorum. */
 const ADMIN_WAIT_MS = 1_000
 
-export class Door {
-  readonly #options: DoorOptions
-  readonly #open: OpenVisits
+export class Authorizer {
+  readonly #options: AuthorizerOptions
+  readonly #open: OpenRequests
 
-  constructor(options: DoorOptions) {
+  constructor(options: AuthorizerOptions) {
     this.#options = options
-    this.#open = new OpenVisits(options)
+    this.#open = new OpenRequests(options)
   }
 
   /**
@@ -40,15 +40,21 @@ export class Door {
    * @param options.isRaw the request lasts as long as its connection
    * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, TOO_MANY_REQUESTS, and the errors of `serve`
    */
-  async enter(arrival: Arrival, serve: (visit: Visit) => Promise<number>, { isRaw = false } = {}): Promise<void> {
+  async enter(
+    incoming: IncomingRequest,
+    serve: (authorized: AuthorizedRequest) => Promise<number>,
+    { isRaw = false } = {},
+  ): Promise<void> {
     // Spreads stand last: V8 makes new hidden classes each time it adds fields to the copy that a leading spread has made.
-    const { name, id, route } = this.#options.table.find(arrival.method, arrival.target.path)
-    const named = { name, id, route, ...arrival }
+    const { name, id, route } = this.#options.table.find(incoming.method, incoming.target.path)
+    const named = { name, id, route, ...incoming }
     const request: Entered = { trail: new Trail(named, this.#options), ...named }
     try {
       if (needsCurrentStore(request)) await this.#awaitCurrentStore(request)
-      const visit = this.#admit(request)
-      const status = await (mayOutlastRights(visit) ? this.#open.during(visit, serve, isRaw) : serve(visit))
+      const authorized = this.#admit(request)
+      const status = await (mayOutlastRights(authorized)
+        ? this.#open.during(authorized, serve, isRaw)
+        : serve(authorized))
       this.#ended(request, { kind: 'answered', status })
     } catch (error) {
       this.#ended(request, { kind: 'thrown', error })
@@ -77,15 +83,15 @@ export class Door {
     return rightsFor(request, cluster.state(), clock.wallMs())
   }
 
-  #admit(request: Entered): Visit {
+  #admit(request: Entered): AuthorizedRequest {
     const rights = this.#rights(request)
     requireAction(request.caller, rights, request.name.action, { path: request.name.path })
     const checks = isBeyondRoles(request) ? [] : [() => requireKept(request, rights, this.#rights(request))]
-    const visit: Visit = {
+    const authorized: AuthorizedRequest = {
       rights,
       state: () => {
         const state = this.#options.cluster.state()
-        return state.kind === 'manager' ? visitState(state, visit, this.#options.clock) : state
+        return state.kind === 'manager' ? requestState(state, authorized, this.#options.clock) : state
       },
       confirm: () => {
         for (const check of checks) check()
@@ -96,7 +102,7 @@ export class Door {
       },
       ...request,
     }
-    return visit
+    return authorized
   }
 
   /** Every request ends here, once. */
@@ -119,6 +125,6 @@ function needsCurrentStore(request: Entered): boolean {
 }
 
 /** A write is confirmed just before it runs. Its connection must stay, so that an admin who lowers his own role gets the answer. */
-function mayOutlastRights(visit: Visit): boolean {
-  return !isBeyondRoles(visit) && (visit.route?.place !== 'leader' || visit.method === 'GET')
+function mayOutlastRights(authorized: AuthorizedRequest): boolean {
+  return !isBeyondRoles(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
 }

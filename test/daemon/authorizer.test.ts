@@ -1,4 +1,4 @@
-// The door of the API: who a request is from, what his role lets in, and what ends when he loses a right.
+// The authorizer of the API: who a request is from, what his role lets in, and what ends when he loses a right.
 
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -9,7 +9,7 @@ import t, { type Test } from 'tap'
 import { ADMIN, type Rights } from '../../src/api/people/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
-import { CURRENT_MS } from '../../src/daemon/api/door/is-current.ts'
+import { CURRENT_MS } from '../../src/daemon/api/authorization/is-current.ts'
 import { callerHeader } from '../../src/daemon/api/http/caller-header.ts'
 import { noLeader } from '../../src/daemon/api/node-state.ts'
 import { type Clock, SystemClock, type Timer } from '../../src/lib/clock.ts'
@@ -17,7 +17,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { ask, open, speak } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 import { swarmctlAt } from '../support/people-api.ts'
-import { type ServedDoor, serveDoor, setUser } from '../support/served-door.ts'
+import { type ServedAuthorizer, serveAuthorizer, setUser } from '../support/served-authorizer.ts'
 
 const DEPLOYER: Rights = { role: 'deployer', stacks: ['shop'] }
 const VIEWER: Rights = { role: 'viewer', stacks: ['shop'] }
@@ -27,12 +27,12 @@ const FORGED = callerHeader({ identity: { kind: 'machine', name: 'forged' }, fro
 
 /** The user `ci` at the leader. */
 async function withUser(t: Test, rights: Rights = DEPLOYER, clock?: Clock) {
-  const door = await serveDoor(t, clock)
-  setUser(door.leader.cluster, 'ci', rights)
-  return { ...door, ci: await door.leader.socketOf('ci') }
+  const api = await serveAuthorizer(t, clock)
+  setUser(api.leader.cluster, 'ci', rights)
+  return { ...api, ci: await api.leader.socketOf('ci') }
 }
 
-function atEngines({ leader, follower, worker }: ServedDoor): readonly string[] {
+function atEngines({ leader, follower, worker }: ServedAuthorizer): readonly string[] {
   return [leader, follower, worker].flatMap(({ received }) => received.map(({ request }) => request))
 }
 
@@ -52,8 +52,8 @@ function statuses(heard: string): readonly number[] {
 
 /** Each request is refused for a deployer in every way it can arrive, and no engine hears of it. */
 async function refuses(t: Test, requests: readonly string[], headers = '', body = ''): Promise<void> {
-  const door = await withUser(t)
-  const sockets = [door.ci, await door.follower.socketOf('ci', { clusterView: true })]
+  const api = await withUser(t)
+  const sockets = [api.ci, await api.follower.socketOf('ci', { clusterView: true })]
   const ways = ['', UPGRADE, 'X-Swarmd-View: cluster\r\n', 'Connection: Upgrade\r\nUpgrade: h2c\r\n']
   for (const request of requests) {
     const heard = new Set<number | undefined>()
@@ -65,11 +65,11 @@ async function refuses(t: Test, requests: readonly string[], headers = '', body 
     }
     t.same([...heard], [403], request)
   }
-  t.same(atEngines(door), [])
+  t.same(atEngines(api), [])
 }
 
 t.test('no two rows of the table name the same request, and only admins reach the machine', async (t) => {
-  const { requests } = (await serveDoor(t)).leader.server
+  const { requests } = (await serveAuthorizer(t)).leader.server
   const names = requests.map(({ method, path }) => `${method} ${path}`)
   t.same(names, [...new Set(names)])
   const ofMachine = requests.filter(({ object, action }) => object === 'machine' && action !== 'administer')
@@ -98,29 +98,29 @@ t.test('case 1: a request that nobody has named is for admins', async (t) => {
     'POST /volumes/create',
     'POST /new',
   ])
-  const { leader } = await serveDoor(t)
+  const { leader } = await serveAuthorizer(t)
   t.equal((await ask(leader.socket, 'GET', '/plugins')).status, 200, 'an admin reaches the engine')
 })
 
 t.test('case 1: a deployer reaches no network of the engine', async (t) => {
-  const door = await withUser(t)
+  const api = await withUser(t)
   for (const body of [
     { Name: 'shop_a' },
     { Name: 'shop_a', Driver: 'plugin', Scope: 'swarm' },
     { Name: 'shop_a', Driver: 'overlay', ConfigOnly: true },
   ]) {
-    t.equal((await ask(door.ci, 'POST', '/networks/create', { body })).status, 403, JSON.stringify(body))
+    t.equal((await ask(api.ci, 'POST', '/networks/create', { body })).status, 403, JSON.stringify(body))
   }
-  for (const method of ['GET', 'DELETE']) t.equal((await ask(door.ci, method, '/networks/docker0')).status, 404, method)
-  t.equal((await ask(door.ci, 'GET', '/networks')).status, 200)
-  t.same(atEngines(door), [])
+  for (const method of ['GET', 'DELETE']) t.equal((await ask(api.ci, method, '/networks/docker0')).status, 404, method)
+  t.equal((await ask(api.ci, 'GET', '/networks')).status, 200)
+  t.same(atEngines(api), [])
 })
 
 t.test('case 2: build sessions and gRPC are refused', async (t) => {
   await refuses(t, ['POST /session', 'POST /grpc', 'POST /moby.buildkit.v1.Control/Solve'])
-  const door = await withUser(t)
-  t.same(statuses(await speak(door.ci, 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', { keepOpen: true })), [400])
-  t.same(atEngines(door), [])
+  const api = await withUser(t)
+  t.same(statuses(await speak(api.ci, 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', { keepOpen: true })), [400])
+  t.same(atEngines(api), [])
 })
 
 t.test('case 3: builds are refused', (t) => refuses(t, ['POST /build?networkmode=host&cgroupparent=/&remote=a']))
@@ -181,28 +181,28 @@ t.test('case 41: other ways to the data are refused', (t) =>
 )
 
 t.test('case 41: why, plans and the view of all nodes show nothing of another stack', async (t) => {
-  const door = await withUser(t)
-  const socket = await door.leader.socketOf('ci', { clusterView: true })
+  const api = await withUser(t)
+  const socket = await api.leader.socketOf('ci', { clusterView: true })
   t.equal((await ask(socket, 'GET', '/swarmd/why?of=blog_web')).status, 404)
   t.notMatch((await ask(socket, 'POST', '/swarmd/stacks/blog/plan', { body: {} })).text, /blog_web/)
   for (const path of ['/containers/json?all=1', '/info'])
     t.notMatch((await ask(socket, 'GET', path)).text, /blog/, path)
-  t.same(door.worker.received, [])
+  t.same(api.worker.received, [])
 })
 
 t.test('case 8: events of the engines and of other stacks do not arrive', async (t) => {
-  const door = await withUser(t)
+  const api = await withUser(t)
   for (const headers of [{}, { 'X-Swarmd-View': 'cluster' }]) {
-    const events = await open(door.ci, '/events', headers)
+    const events = await open(api.ci, '/events', headers)
     for (const stack of ['blog', 'shop']) {
-      const object = door.leader.cluster.store.byName('service', `${stack}_web`)!
+      const object = api.leader.cluster.store.byName('service', `${stack}_web`)!
       const spec = { ...object.spec, Mode: { Replicated: { Replicas: object.meta.version } } }
-      door.leader.cluster.apply([{ kind: 'update', object: { ...object, spec }, expectedVersion: object.meta.version }])
+      api.leader.cluster.apply([{ kind: 'update', object: { ...object, spec }, expectedVersion: object.meta.version }])
     }
     t.notMatch(await events.until(/shop_web/), /blog/)
     events.close()
   }
-  t.same(atEngines(door), [])
+  t.same(atEngines(api), [])
 })
 
 t.test('case 9: the leader judges a forwarded request by its caller, whatever the client claims', async (t) => {
@@ -240,7 +240,7 @@ t.test('the leader refuses a caller that it cannot read, and a nameless one once
 })
 
 t.test('a tunnel tells the node who calls; neither a forged caller nor a real one reaches the engine', async (t) => {
-  const { leader, worker } = await serveDoor(t)
+  const { leader, worker } = await serveAuthorizer(t)
   const forged = `X-Swarmd-Caller: ${FORGED['x-swarmd-caller']}\r\n`
   for (const way of ['', UPGRADE]) {
     for (const view of ['', 'X-Swarmd-View: cluster\r\n']) {
@@ -264,7 +264,7 @@ t.test('a tunnel tells the node who calls; neither a forged caller nor a real on
 })
 
 t.test('each request on a connection is judged, also a pipelined one', async (t) => {
-  const door = await withUser(t)
+  const api = await withUser(t)
   const requests = [
     head('GET /services'),
     head('GET /plugins'),
@@ -272,11 +272,11 @@ t.test('each request on a connection is judged, also a pipelined one', async (t)
     head('POST /containers/a/attach'),
     head('GET /plugins', 'Connection: close\r\n'),
   ]
-  t.same(statuses(await speak(door.ci, requests.join(''), { keepOpen: true })), [200, 403, 200, 403, 403])
-  t.same(atEngines(door), [])
+  t.same(statuses(await speak(api.ci, requests.join(''), { keepOpen: true })), [200, 403, 200, 403, 403])
+  t.same(atEngines(api), [])
   const mixed = [head('GET /plugins', 'X-Swarmd-As: ci\r\n'), head('GET /plugins', 'Connection: close\r\n')]
   t.same(
-    statuses(await speak(door.leader.socket, mixed.join(''), { keepOpen: true })),
+    statuses(await speak(api.leader.socket, mixed.join(''), { keepOpen: true })),
     [403, 200],
     '--as holds for one request',
   )
@@ -445,7 +445,7 @@ t.test('case 31: an admin who is demoted loses the engine, and a request whose b
 t.test('case 31: a manager that is cut off serves admins, and no restricted user', async (t) => {
   const real = new SystemClock()
   const cut = new AbortController()
-  // Only the door's waits pass, and only after the cut. On a busy machine, any other short timer would end a healthy request.
+  // Only the authorizer's waits pass, and only after the cut. On a busy machine, any other short timer would end a healthy request.
   const fast: Clock = Object.assign(stoppedClock(), {
     setTimer: (ms: number, run: () => void) => {
       let timer: Timer | undefined

@@ -1,4 +1,4 @@
-// A request that the door has let in.
+// A request that the authorizer has let in.
 
 import type { Duplex } from 'node:stream'
 import type { Caller } from '../../../api/people/caller.ts'
@@ -9,7 +9,7 @@ import type { ClusterState, ManagerState } from '../node-state.ts'
 import type { RequestName } from './request-name.ts'
 import type { Route } from './router.ts'
 
-export interface Visit extends Arrival, NamedRequest {
+export interface AuthorizedRequest extends IncomingRequest, NamedRequest {
   /** the caller's rights when he was let in */
   readonly rights: Rights
   /** This node's state as the caller may see and change it. It may change at any time, so read it again after each `await`. */
@@ -18,11 +18,11 @@ export interface Visit extends Arrival, NamedRequest {
   readonly confirm: () => void
   /** Runs `check` now, and as a part of `confirm` for as long as the request is open. The request ends when it throws. */
   readonly require: (check: () => void) => void
-  readonly trail: VisitTrail
+  readonly trail: RequestTrail
 }
 
-/** What a handler may add to the audit record of its request, see door/trail.ts. */
-export interface VisitTrail {
+/** What a handler may add to the audit record of its request, see authorization/trail.ts. */
+export interface RequestTrail {
   identify(id: string): void
   proposer(state: ManagerState, guard?: (audited: Proposer) => Proposer): Proposer
   concerns(kind: string, id: string): void
@@ -49,12 +49,12 @@ export interface Origin {
   readonly seesCluster: boolean
 }
 
-export interface Arrival extends Origin {
+export interface IncomingRequest extends Origin {
   /** Whether a manager has named the caller. One that is older than roles does not. */
   readonly isNamed: boolean
   readonly method: string
   readonly target: Target
 }
 
-/** `forwarded` and `tunnel`: the request has passed the door of a manager before, and comes from there. */
+/** `forwarded` and `tunnel`: the request has passed the authorizer of a manager before, and comes from there. */
 export type Via = 'client' | 'forwarded' | 'tunnel'

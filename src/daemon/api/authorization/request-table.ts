@@ -1,8 +1,8 @@
 // Names every request: by one of swarmd's routes, by a request for the engine that has a name, or as a matter for admins.
 
+import type { NamedRequest } from '../http/authorized-request.ts'
 import type { RequestName } from '../http/request-name.ts'
 import { decodePart, type Route, Router } from '../http/router.ts'
-import type { NamedRequest } from '../http/visit.ts'
 import { ENGINE_REQUESTS } from './engine-requests.ts'
 
 /** As in the engine, `{id}` may contain slashes: the cluster's view has `node/name`, and images have `repository/name`. */

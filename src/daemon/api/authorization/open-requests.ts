@@ -8,10 +8,10 @@ import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import type { StateAccess } from '../access/state-access.ts'
-import type { Visit } from '../http/visit.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
 
-export interface OpenVisitsOptions {
+export interface OpenRequestsOptions {
   readonly cluster: StateAccess
   readonly clock: Clock
   readonly log: Log
@@ -20,38 +20,42 @@ export interface OpenVisitsOptions {
 /** A certificate expires, and a manager is cut off, without any change in the store. */
 const LOOK_MS = 2_000
 
-export class OpenVisits {
-  readonly #options: OpenVisitsOptions
-  readonly #open = new Set<Visit>()
+export class OpenRequests {
+  readonly #options: OpenRequestsOptions
+  readonly #open = new Set<AuthorizedRequest>()
   readonly #closed = new AbortController()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
   #isWatching = false
 
-  constructor(options: OpenVisitsOptions) {
+  constructor(options: OpenRequestsOptions) {
     this.#options = options
   }
 
   /**
-   * Watches the visit while it is served.
+   * Watches the request while it is served.
    * @param isRaw and then until its connection closes
    * @throws {CodedError} TOO_MANY_REQUESTS
    */
-  async during<T>(visit: Visit, serve: (visit: Visit) => Promise<T>, isRaw: boolean): Promise<T> {
-    this.#requireRoom(visit)
-    this.#open.add(visit)
+  async during<T>(
+    request: AuthorizedRequest,
+    serve: (request: AuthorizedRequest) => Promise<T>,
+    isRaw: boolean,
+  ): Promise<T> {
+    this.#requireRoom(request)
+    this.#open.add(request)
     this.#follow()
     if (!this.#isWatching) void this.#watch()
     try {
-      return await serve(visit)
+      return await serve(request)
     } finally {
-      if (!isRaw) this.#open.delete(visit)
+      if (!isRaw) this.#open.delete(request)
     }
   }
 
   /** Call this when this node's role may have changed. */
   refresh(): void {
     this.#follow()
-    this.#end((visit) => visit.confirm())
+    this.#end((request) => request.confirm())
   }
 
   close(): void {
@@ -59,7 +63,7 @@ export class OpenVisits {
     this.#source?.stop()
   }
 
-  #requireRoom({ caller, rights }: Visit): void {
+  #requireRoom({ caller, rights }: AuthorizedRequest): void {
     if (rights.role === 'admin' || this.#open.size < LIMITS.userRequests) return
     const holder = holderOf(caller)
     const held = [...this.#open].filter((each) => !each.connection.destroyed && holderOf(each.caller) === holder)
@@ -75,7 +79,7 @@ export class OpenVisits {
     if (state.kind !== 'manager' || state.view === this.#source?.view || this.#closed.signal.aborted) return
     this.#source?.stop()
     const stop = state.subscribe((events) => {
-      if (events.some(mayChangeRights)) this.#end((visit) => visit.confirm())
+      if (events.some(mayChangeRights)) this.#end((request) => request.confirm())
     })
     this.#source = { view: state.view, stop }
   }
@@ -88,26 +92,26 @@ export class OpenVisits {
       await sleep(clock, LOOK_MS, signal)
       const hasRestricted = [...this.#open].some(({ rights }) => rights.role !== 'admin')
       const isCutOff = hasRestricted && !(await isCurrent(cluster, clock, CURRENT_MS, signal))
-      this.#end((visit) => {
-        if (isCutOff && visit.rights.role !== 'admin') throw cutOff()
-        visit.confirm()
+      this.#end((request) => {
+        if (isCutOff && request.rights.role !== 'admin') throw cutOff()
+        request.confirm()
       })
     }
     this.#isWatching = false
   }
 
-  /** Closes the connection of each visit for which `check` throws, and forgets the visits of closed connections. */
-  #end(check: (visit: Visit) => void): void {
-    for (const visit of this.#open) {
-      const { connection } = visit
+  /** Closes the connection of each request for which `check` throws, and forgets the requests of closed connections. */
+  #end(check: (request: AuthorizedRequest) => void): void {
+    for (const request of this.#open) {
+      const { connection } = request
       try {
-        if (!connection.destroyed) check(visit)
+        if (!connection.destroyed) check(request)
       } catch (error) {
-        const fields = { caller: visit.caller, path: visit.target.path, reason: errorMessage(error) }
+        const fields = { caller: request.caller, path: request.target.path, reason: errorMessage(error) }
         this.#options.log.info(fields, 'ended a request, because its caller lost a right')
         connection.destroy()
       }
-      if (connection.destroyed) this.#open.delete(visit)
+      if (connection.destroyed) this.#open.delete(request)
     }
   }
 }

@@ -6,8 +6,8 @@ import type { Clock } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { rightsOf } from '../../../manager/people/rights-of.ts'
 import type { StateAccess } from '../access/state-access.ts'
+import type { Origin } from '../http/authorized-request.ts'
 import { refuseRaw } from '../http/raw-request.ts'
-import type { Origin } from '../http/visit.ts'
 
 interface OpenConnectionsOptions {
   readonly cluster: StateAccess

@@ -3,14 +3,14 @@
 import type { Clock } from '../../../lib/clock.ts'
 import { adminProposer, guardedProposer } from '../../../manager/people/guarded-proposer.ts'
 import { scopedView, visibleView } from '../../../manager/people/scoped-view.ts'
-import type { Visit } from '../http/visit.ts'
+import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import type { ManagerState } from '../node-state.ts'
 
-export function visitState(state: ManagerState, visit: Visit, clock: Clock): ManagerState {
-  const view = (['read', 'logs'].includes(visit.name.action) ? scopedView : visibleView)(state.view, visit.rights)
+export function requestState(state: ManagerState, request: AuthorizedRequest, clock: Clock): ManagerState {
+  const view = (['read', 'logs'].includes(request.name.action) ? scopedView : visibleView)(state.view, request.rights)
   const subscribe = state.subscribe
-  const proposer = visit.trail.proposer(state, (audited) =>
-    (visit.rights.role === 'admin' ? adminProposer : guardedProposer)(audited, state.view, visit.caller, clock),
+  const proposer = request.trail.proposer(state, (audited) =>
+    (request.rights.role === 'admin' ? adminProposer : guardedProposer)(audited, state.view, request.caller, clock),
   )
   return { ...state, view, subscribe, proposer }
 }
