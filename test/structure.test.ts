@@ -25,7 +25,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
 /** The folders of manager/ from the bottom up: the store, pure rules, controllers, requests, and the wiring in manager/ itself. */
 const MANAGER_LAYERS: readonly (readonly string[])[] = [
   'store loop',
-  'tasks addresses placement trust cron http people render specs',
+  'tasks addresses placement trust cron http rbac render specs',
   'allocator scheduler orchestrator dispatcher volumes links rebalance schedules releases proxy ca membership audit notify',
   'diagnosis problems usage control',
   '',

@@ -1,8 +1,8 @@
 // A record of the audit log: who asked for what, and how it ended. It names objects and fields, and holds only values that cannot be secrets.
 
 import { escapeUnits } from '../lib/escape-units.ts'
-import type { Identity } from './people/caller.ts'
-import type { Action } from './people/rights.ts'
+import type { Identity } from './rbac/caller.ts'
+import type { Action } from './rbac/rights.ts'
 import type { ReleaseCause } from './releases/records.ts'
 
 export const OUTCOMES = ['done', 'refused', 'failed'] as const

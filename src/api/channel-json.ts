@@ -5,7 +5,7 @@ import { LIMITS } from './limits.ts'
 import { CHANNEL_TYPES, type ChannelSettings, type ChannelType, isMuted } from './notify/records.ts'
 import type { Channel } from './objects.ts'
 import type { Severity } from './observe/problems.ts'
-import { stacksProblem } from './people/user-json.ts'
+import { stacksProblem } from './rbac/user-json.ts'
 import { type Decoder, object, text, texts, uint32 } from './validation/decode.ts'
 import { refusal } from './validation/refusal.ts'
 

@@ -39,7 +39,7 @@ export const LEVELS = {
   /** external ACME accounts, and ACME servers for single services */
   acmeChoice: 8,
   /** Users, roles, exceptions of stacks and the audit log. An older manager would serve everybody as an admin. */
-  people: 9,
+  rbac: 9,
   /** durations such as `7d` in labels */
   days: 9,
   /** An older leader would not apply a release. */

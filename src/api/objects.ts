@@ -10,7 +10,7 @@ import type { HttpRole } from './http/backend-address.ts'
 import type { ChannelRecord } from './notify/records.ts'
 import type { TaskCause } from './observe/task-cause.ts'
 import type { TaskWait } from './observe/task-wait.ts'
-import type { StackRecord, UserRecord } from './people/records.ts'
+import type { StackRecord, UserRecord } from './rbac/records.ts'
 import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
 import type {
   ConfigSpec,

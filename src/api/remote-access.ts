@@ -2,9 +2,9 @@
 // its serial number, so no revocation list is needed. Below feature level 9, the store has it in a label of the cluster.
 
 import { parseTime } from '../lib/clock.ts'
-import type { UserCertificate, UserRecord } from './people/records.ts'
-import { ADMIN } from './people/rights.ts'
-import type { AccessState, RightsJson } from './people/user-json.ts'
+import type { UserCertificate, UserRecord } from './rbac/records.ts'
+import { ADMIN } from './rbac/rights.ts'
+import type { AccessState, RightsJson } from './rbac/user-json.ts'
 import type { Labels } from './spec.ts'
 import { count, type Decoder, flag, object, text, texts } from './validation/decode.ts'
 

@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path'
 import { suggestions } from '../lib/suggest.ts'
-import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from './people/socket-role.ts'
+import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from './rbac/socket-role.ts'
 import { nameAfterPrefix } from './settings/meant-setting.ts'
 import type { Labels, MountSpec, ServiceSpec } from './spec.ts'
 

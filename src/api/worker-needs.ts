@@ -3,7 +3,7 @@
 import { LEVELS } from './feature-levels.ts'
 import { taskHookLabel } from './hooks/task-hooks.ts'
 import type { Task } from './objects.ts'
-import { SOCKET_ROLE_LABEL } from './people/socket-role.ts'
+import { SOCKET_ROLE_LABEL } from './rbac/socket-role.ts'
 import { hasSecretVariables } from './secret-variables.ts'
 import { checksReadiness } from './service-labels.ts'
 import { SERVICE } from './settings/services.ts'
@@ -26,5 +26,5 @@ export function workerNeed({
   const hook = taskHookLabel(serviceLabels)
   if (hook !== undefined) return { level: LEVELS.hooks, what: hook }
   if (hasSecretVariables(spec.ContainerSpec)) return { level: LEVELS.secretVariables, what: 'secrets as variables' }
-  return hasSocketRole(serviceLabels) ? { level: LEVELS.people, what: SOCKET_ROLE_LABEL } : undefined
+  return hasSocketRole(serviceLabels) ? { level: LEVELS.rbac, what: SOCKET_ROLE_LABEL } : undefined
 }

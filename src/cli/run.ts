@@ -1,6 +1,6 @@
 // Runs one command line: finds the command, parses its flags, runs it and returns the exit code.
 
-import { LOCAL_DOCKER } from '../api/people/local-docker.ts'
+import { LOCAL_DOCKER } from '../api/rbac/local-docker.ts'
 import { type Clock, SystemClock } from '../lib/clock.ts'
 import { errorCode } from '../lib/errors.ts'
 import { shortMessage } from '../lib/short-message.ts'

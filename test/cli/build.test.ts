@@ -11,8 +11,8 @@ import { writeConfig } from '../../src/cli/compose/write-config.ts'
 import { recipeOf } from '../../src/cli/images/build-service.ts'
 import { modelForBuilds } from '../../src/cli/images/build-stack.ts'
 import { findBuilder } from '../../src/cli/images/builder.ts'
-import { imageViolations } from '../../src/manager/people/rules/container-rules.ts'
-import type { Scope } from '../../src/manager/people/rules/violation.ts'
+import { imageViolations } from '../../src/manager/rbac/rules/container-rules.ts'
+import type { Scope } from '../../src/manager/rbac/rules/violation.ts'
 
 const load = (texts: readonly string[], { isBuilding = true, directory = '/project' } = {}) =>
   loadCompose(

@@ -3,14 +3,14 @@
 import { existsSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
-import { SOCKET_ROLE_LABEL } from '../../src/api/people/socket-role.ts'
+import { SOCKET_ROLE_LABEL } from '../../src/api/rbac/socket-role.ts'
 import { ask } from '../support/api-client.ts'
 import { eventually, threeManagers } from '../support/three-managers.ts'
 
 const {
   members: [leader, follower],
 } = await threeManagers(t)
-const featureLevel = LEVELS.people - 1
+const featureLevel = LEVELS.rbac - 1
 const [cluster, node] = [leader.store.cluster()!, leader.store.get('node', 'm3')!]
 await leader.manager.proposer.propose([
   {

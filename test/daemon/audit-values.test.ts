@@ -2,12 +2,12 @@
 
 import t from 'tap'
 import { SystemClock } from '../../src/lib/clock.ts'
-import { adminProposer } from '../../src/manager/people/guarded-proposer.ts'
+import { adminProposer } from '../../src/manager/rbac/guarded-proposer.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { aService } from '../support/objects.ts'
-import { peopleApi } from '../support/people-api.ts'
+import { rbacApi } from '../support/rbac-api.ts'
 
-const api = await peopleApi(t)
+const api = await rbacApi(t)
 const { admin, cluster } = api
 const table = async (...words: readonly string[]): Promise<string> => (await admin.swarmctl('audit', ...words)).stdout
 const Labels = { 'com.docker.stack.namespace': 'shop' }

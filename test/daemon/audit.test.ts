@@ -11,14 +11,14 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { open } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
 import { aTask, statusOf } from '../support/objects.ts'
-import { type Client, peopleApi } from '../support/people-api.ts'
+import { type Client, rbacApi } from '../support/rbac-api.ts'
 import { eventually } from '../support/three-managers.ts'
 
 const CANARY = 'CANARYvalue'
 const CONTAINER = 'c'.repeat(64)
 const Labels = { [STACK_LABEL]: 'shop' }
 
-const api = await peopleApi(t)
+const api = await rbacApi(t)
 const { admin, cluster, engine } = api
 const ci = await api.user('ci', { role: 'deployer', stacks: ['shop'] })
 const eve = await api.user('eve', { role: 'viewer', stacks: ['shop'] })
@@ -264,7 +264,7 @@ t.test('no record holds a value', async (t) => {
 })
 
 t.test('below feature level 9 a change has no record in the store', async (t) => {
-  const { admin, cluster } = await peopleApi(t)
+  const { admin, cluster } = await rbacApi(t)
   cluster.store.restore(9, [{ ...cluster.store.cluster()!, featureLevel: 8 }])
   t.equal((await admin.ask('POST', '/secrets/create', { body: { Name: 'a', Data: 'YQ==' } })).status, 201)
   t.equal(cluster.store.count('audit'), 0)

@@ -10,7 +10,7 @@ import { httpSender } from '../../src/daemon/notify/http-sender.ts'
 import { secretsOf } from '../../src/daemon/support/redact.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 import { ask } from '../support/api-client.ts'
-import { peopleApi } from '../support/people-api.ts'
+import { rbacApi } from '../support/rbac-api.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
@@ -152,7 +152,7 @@ t.test('no part of the address is in an answer or in the audit log, and a suppor
 })
 
 t.test('only admins reach channels', async (t) => {
-  const api = await peopleApi(t)
+  const api = await rbacApi(t)
   const body = { Name: 'ops', Type: 'slack', Address: address }
   t.equal((await api.admin.ask('POST', '/swarmd/channels/create', { body })).status, 201)
   const deployer = await api.user('ci', { role: 'deployer' })

@@ -2,15 +2,15 @@
 
 import t from 'tap'
 import type { Service } from '../../src/api/objects.ts'
-import { SOCKET_ROLE_LABEL as ROLE, SOCKET_STACKS_LABEL as STACKS } from '../../src/api/people/socket-role.ts'
+import { SOCKET_ROLE_LABEL as ROLE, SOCKET_STACKS_LABEL as STACKS } from '../../src/api/rbac/socket-role.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { newTask } from '../../src/manager/orchestrator/new-task.ts'
 import { DirtyTasks } from '../../src/manager/tasks/task-dirty.ts'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { aService, aTask } from '../support/objects.ts'
-import { type Client, peopleApi } from '../support/people-api.ts'
+import { type Client, rbacApi } from '../support/rbac-api.ts'
 
-const api = await peopleApi(t)
+const api = await rbacApi(t)
 const { admin, cluster } = api
 const bind = (Source: string): MountSpec => ({ Type: 'bind', Source, Target: `/at${Source.length}` })
 const SOCKET = bind('/var/run/docker.sock')
@@ -140,7 +140,7 @@ t.test('case 39: only admins give, change or take a role, also by a rollback', a
 })
 
 t.test('a role needs every manager to know it', async (t) => {
-  const old = await peopleApi(t)
+  const old = await rbacApi(t)
   const stored = old.cluster.store.cluster()!
   old.cluster.apply([{ kind: 'update', object: { ...stored, featureLevel: 8 }, expectedVersion: stored.meta.version }])
   t.match(await old.admin.ask('POST', '/services/create', { body: spec(VIEWER) }), { message: /needs feature level 9/ })

@@ -3,12 +3,12 @@
 import t from 'tap'
 import type { UsageJson } from '../../src/api/observe/usage.ts'
 import type { UsageReport } from '../../src/api/observe/usage-report.ts'
-import { ADMIN, type Rights } from '../../src/api/people/rights.ts'
+import { ADMIN, type Rights } from '../../src/api/rbac/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { sleep } from '../../src/lib/clock.ts'
 import { encode } from '../../src/lib/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { scopedView } from '../../src/manager/people/scoped-view.ts'
+import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import {
   ASKING_MS,
   collectUsage,

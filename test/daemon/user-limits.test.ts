@@ -5,9 +5,9 @@ import { connect, type Socket } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
-import { ADMIN } from '../../src/api/people/rights.ts'
+import { ADMIN } from '../../src/api/rbac/rights.ts'
 import { ask } from '../support/api-client.ts'
-import { swarmctlAt } from '../support/people-api.ts'
+import { swarmctlAt } from '../support/rbac-api.ts'
 import { serveAuthorizer, setUser } from '../support/served-authorizer.ts'
 
 async function twoViewers(t: Test) {

@@ -5,15 +5,15 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
-import { ADMIN } from '../../src/api/people/rights.ts'
-import type { UserJson } from '../../src/api/people/user-json.ts'
+import { ADMIN } from '../../src/api/rbac/rights.ts'
+import type { UserJson } from '../../src/api/rbac/user-json.ts'
 import type { SwarmSpec } from '../../src/api/spec.ts'
 import { readTar } from '../../src/lib/read-tar.ts'
-import { newUser, relabelled, userNamed } from '../../src/manager/people/users.ts'
+import { newUser, relabelled, userNamed } from '../../src/manager/rbac/users.ts'
 import { open } from '../support/api-client.ts'
-import { type Client, type PeopleApi, peopleApi } from '../support/people-api.ts'
+import { type Client, type RbacApi, rbacApi } from '../support/rbac-api.ts'
 
-const api = await peopleApi(t)
+const api = await rbacApi(t)
 const { admin, cluster } = api
 const SHOP = { role: 'deployer', stacks: ['shop'] } as const
 
@@ -34,7 +34,7 @@ async function writeLabels(client: Client, change: (labels: SwarmSpec['Labels'])
   return (await client.ask('POST', `/swarm/update?version=${Version.Index}`, { body })).status
 }
 
-function setLevel({ cluster }: PeopleApi, featureLevel: number): void {
+function setLevel({ cluster }: RbacApi, featureLevel: number): void {
   const stored = cluster.store.cluster()!
   cluster.apply([{ kind: 'update', object: { ...stored, featureLevel }, expectedVersion: stored.meta.version }])
 }
@@ -217,7 +217,7 @@ t.test('no advice leads to the role admin', async (t) => {
 })
 
 t.test('a rotation of the CA warns that it ends certificates', async (t) => {
-  const own = await peopleApi(t)
+  const own = await rbacApi(t)
   await own.exported('alice')
   t.match(await own.admin.swarmctl('swarm', 'ca', '--rotate', '-d'), { stderr: /the rotation ends 1 certificate / })
 })
@@ -251,7 +251,7 @@ t.test('nobody grants for longer than he has', async (t) => {
 })
 
 t.test('case 37: the labels of the cluster revive, raise and extend no access', async (t) => {
-  const own = await peopleApi(t)
+  const own = await rbacApi(t)
   setLevel(own, 8)
   const [day, gone] = [await own.exported('day', '--expiry', '24h'), await own.exported('gone')]
   const kept = own.cluster.store.cluster()?.spec.Labels ?? {}
@@ -272,7 +272,7 @@ t.test('case 37: the labels of the cluster revive, raise and extend no access', 
 })
 
 t.test('below level 9, accesses are labels that older managers read, and there are no roles', async (t) => {
-  const old = await peopleApi(t)
+  const old = await rbacApi(t)
   setLevel(old, 8)
   const addresses = ['--address', `tcp://127.0.0.1:${old.port}`, '--address', 'tcp://b.example:2376']
   const alice = await old.exported('alice', ...addresses)
@@ -333,7 +333,7 @@ t.test('a context names this manager first, then the others that serve the API',
 })
 
 t.test('addresses and users have limits', async (t) => {
-  const own = await peopleApi(t)
+  const own = await rbacApi(t)
   const exportTo = (name: string, hosts: readonly string[]) =>
     own.admin.swarmctl('context', 'export', ...hosts.map((host) => `--address=tcp://${host}`), name, newFile())
   const hosts = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${at}:1`)
@@ -352,7 +352,7 @@ t.test('addresses and users have limits', async (t) => {
 })
 
 t.test('an address that an older manager has accepted and no URL parser takes does not stop the others', async (t) => {
-  const own = await peopleApi(t)
+  const own = await rbacApi(t)
   const alice = await own.exported('alice')
   const label = 'serial=1,root=x,until=2099-01-01T00:00:00Z,address=tcp://999.1.1.1:99999'
   own.cluster.apply([relabelled(own.cluster.store.cluster()!, { 'io.swarmctl-access.odd': label })])
@@ -360,7 +360,7 @@ t.test('an address that an older manager has accepted and no URL parser takes do
 })
 
 t.test('durations take days, in labels only when every manager understands them', async (t) => {
-  const own = await peopleApi(t)
+  const own = await rbacApi(t)
   const commands = [
     ['swarm', 'update', '--label-add', 'io.swarmctl.clean-up=7d'],
     ['service', 'create', '-d', '--no-resolve-image', '--label', 'io.swarmctl.restart.max-delay=1d12h', 'x'],

@@ -1,14 +1,14 @@
 // The access labels of older versions become admin users.
 
 import t from 'tap'
-import { ADMIN } from '../../src/api/people/rights.ts'
+import { ADMIN } from '../../src/api/rbac/rights.ts'
 import { withAccess } from '../../src/api/remote-access.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { AccessConversion } from '../../src/manager/membership/access-conversion.ts'
 import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'
-import { rightsOf } from '../../src/manager/people/rights-of.ts'
-import { newUser } from '../../src/manager/people/users.ts'
+import { rightsOf } from '../../src/manager/rbac/rights-of.ts'
+import { newUser } from '../../src/manager/rbac/users.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { rootDigest } from '../../src/manager/trust/join-token.ts'

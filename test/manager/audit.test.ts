@@ -100,7 +100,7 @@ t.test('the largest transaction still fits into an entry with the largest record
       sent = data
       return [{ kind: 'applied', index: 1 }]
     },
-    cluster: () => aCluster({ featureLevel: LEVELS.people }),
+    cluster: () => aCluster({ featureLevel: LEVELS.rbac }),
     takeCheckpoint: () => ({ index: 2 ** 40, hash: 'f'.repeat(16) }),
     clock,
   })

@@ -9,7 +9,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 
-const OLD = LEVELS.people - 1
+const OLD = LEVELS.rbac - 1
 const record = (id: string, featureLevel: number): Node['manager'] => ({ raftId: id, address: id, featureLevel })
 
 for (const [how, manager] of [

@@ -32,7 +32,7 @@ function leader(commitMs: number): Leader {
       entries.push(results.length)
       return results
     },
-    cluster: () => ({ ...aCluster(), featureLevel: LEVELS.people }),
+    cluster: () => ({ ...aCluster(), featureLevel: LEVELS.rbac }),
     takeCheckpoint: () => undefined,
     clock,
   })

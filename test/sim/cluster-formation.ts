@@ -10,7 +10,7 @@ import { aCluster } from '../support/objects.ts'
 import { issueCertificate } from './cluster-certificate.ts'
 import { complaints } from './cluster-convergence.ts'
 import type { SimMachine } from './cluster-machine.ts'
-import { AUDIT_RECORDS } from './cluster-people-watch.ts'
+import { AUDIT_RECORDS } from './cluster-rbac-watch.ts'
 import type { Requests } from './cluster-requests.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
@@ -30,7 +30,7 @@ export async function formCluster(formation: Formation): Promise<void> {
   const Labels = {
     [CLUSTER.rebalanceAtOnce.label]: `${rebalanceAtOnce}`,
     ...(rebalanceOnJoin && { [CLUSTER.rebalance.label]: 'on-join' }),
-    ...(Number.isFinite(cluster.profile.peopleEveryMs) && { 'io.swarmctl.audit.records': `${AUDIT_RECORDS}` }),
+    ...(Number.isFinite(cluster.profile.rbacEveryMs) && { 'io.swarmctl.audit.records': `${AUDIT_RECORDS}` }),
   }
   const record = aCluster({
     id: random.id(),

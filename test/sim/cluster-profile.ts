@@ -25,7 +25,7 @@ export interface ClusterProfile {
   /** average time between such events; Infinity means never */
   readonly operationEveryMs: number
   /** requests of admins and restricted users */
-  readonly peopleEveryMs: number
+  readonly rbacEveryMs: number
   readonly crashEveryMs: number
   readonly powerEveryMs: number
   readonly restartEveryMs: number
@@ -143,7 +143,7 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     startsOld: false,
     rewinds: 0,
     joinShare: 1,
-    peopleEveryMs: Infinity,
+    rbacEveryMs: Infinity,
   }
 }
 
@@ -187,7 +187,7 @@ export function drawDataProfile(random: SeededRandom): ClusterProfile {
 }
 
 /** Three managers with frequent elections, whose operator of data also upgrades, backs up and restores them, while people deploy. */
-export function drawPeopleProfile(random: SeededRandom): ClusterProfile {
+export function drawRbacProfile(random: SeededRandom): ClusterProfile {
   const between = (low: number, high: number) => low + random.float() * (high - low)
   return {
     ...drawDataProfile(random),
@@ -196,7 +196,7 @@ export function drawPeopleProfile(random: SeededRandom): ClusterProfile {
     maxServices: 1,
     stormMs: between(30_000, 60_000),
     operationEveryMs: between(1_000, 2_500),
-    peopleEveryMs: between(80, 250),
+    rbacEveryMs: between(80, 250),
     nodeOperationShare: 0,
     transferEveryMs: between(3_000, 15_000),
     crashEveryMs: between(5_000, 20_000),
@@ -214,11 +214,11 @@ export function drawPeopleProfile(random: SeededRandom): ClusterProfile {
 /** The same machines and faults, while pipelines deploy a stack. */
 export function drawReleaseProfile(random: SeededRandom): ClusterProfile {
   return {
-    ...drawPeopleProfile(random),
+    ...drawRbacProfile(random),
     calmMs: 30_000,
     stormMs: 40_000 + random.below(60_000),
     operationEveryMs: 8_000,
-    peopleEveryMs: Infinity,
+    rbacEveryMs: Infinity,
     hasClient: true,
     releaseEveryMs: 2_000 + random.below(10_000),
     startsOld: false,

@@ -2,7 +2,7 @@
 // moment. Each deployment has a version of its own, which is the tag of the images that it changes.
 
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
-import type { Caller } from '../../src/api/people/caller.ts'
+import type { Caller } from '../../src/api/rbac/caller.ts'
 import type { DeployRequest } from '../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'

@@ -20,9 +20,9 @@ import { HookWatch } from './cluster-hooks.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { StartingTasksWatch } from './cluster-names.ts'
 import { type Operation, Operator, type OperatorContext } from './cluster-operator.ts'
-import { People } from './cluster-people.ts'
 import { checkProblems, ProblemWatch } from './cluster-problems.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster-profile.ts'
+import { RbacUsers } from './cluster-rbac.ts'
 import { rebootWorker } from './cluster-reboot.ts'
 import { Pipelines } from './cluster-releases.ts'
 import { Requests } from './cluster-requests.ts'
@@ -96,9 +96,9 @@ class ClusterSimulation {
   readonly #machineRandom: SeededRandom
   readonly #guests: GuestOperator
   readonly #starting: StartingTasksWatch
-  readonly #peopleRandom: SeededRandom
+  readonly #rbacRandom: SeededRandom
   readonly #damage: WorkerDamage | undefined
-  readonly #people: People | undefined
+  readonly #rbacUsers: RbacUsers | undefined
   readonly #pipelines: Pipelines | undefined
   readonly #clocks: WrongClocks | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
@@ -133,8 +133,8 @@ class ClusterSimulation {
     this.#starting = new StartingTasksWatch(cluster)
     if (profile.hasHooks) new HookWatch(cluster).begin()
     if (profile.hasCauses) new CauseWatch(cluster).begin()
-    this.#peopleRandom = random.fork()
-    if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
+    this.#rbacRandom = random.fork()
+    if (Number.isFinite(profile.rbacEveryMs)) this.#rbacUsers = new RbacUsers(cluster, requests, random.fork())
     if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, this.#client, random.fork())
     this.#clientRandom = random.fork()
     if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
@@ -189,12 +189,12 @@ class ClusterSimulation {
       stallsLeader,
       rebootsWorker,
       volumeOperationShare,
-      peopleEveryMs,
+      rbacEveryMs,
       releaseEveryMs = 0,
     } = cluster.profile
     const isOnlyData = volumeOperationShare === 1
     this.#phase = 'calm'
-    if (!this.#people) this.#lookLater(1)
+    if (!this.#rbacUsers) this.#lookLater(1)
     if (cluster.profile.hasClient) {
       await this.#playScenario()
       this.#disruptLater()
@@ -202,7 +202,7 @@ class ClusterSimulation {
     this.#lateMs = cluster.clock.nowMs() + calmMs / 3
     this.#operateLater(0)
     if (!isOnlyData) this.#commandMachineLater()
-    if (this.#people) this.#letAskLater(this.#people, peopleEveryMs)
+    if (this.#rbacUsers) this.#letAskLater(this.#rbacUsers, rbacEveryMs)
     else if (this.#pipelines) this.#letAskLater(this.#pipelines, releaseEveryMs)
     await cluster.advance(calmMs)
     this.#phase = 'stall'
@@ -261,7 +261,7 @@ class ClusterSimulation {
         ...complaints(machines, orphans),
         ...this.#judge.complaints(),
         ...this.#guests.complaints(),
-        ...(this.#people?.watch.complaints() ?? []),
+        ...(this.#rbacUsers?.watch.complaints() ?? []),
         ...(this.#pipelines?.watch.complaints() ?? []),
         ...(this.#pipelines?.objects.complaints() ?? []),
         ...this.#requests.hanging(),
@@ -355,8 +355,8 @@ class ClusterSimulation {
     })
   }
 
-  #letAskLater(users: People | Pipelines, meanMs: number): void {
-    this.#cluster.clock.setTimer(2 * meanMs * this.#peopleRandom.float(), () => {
+  #letAskLater(users: RbacUsers | Pipelines, meanMs: number): void {
+    this.#cluster.clock.setTimer(2 * meanMs * this.#rbacRandom.float(), () => {
       if (this.#phase === 'healed') return
       users.operate()
       this.#letAskLater(users, meanMs)

@@ -6,7 +6,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull, soakTest, variants } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
-import { type ClusterProfile, drawDataProfile, drawPeopleProfile, drawReleaseProfile } from './cluster-profile.ts'
+import { type ClusterProfile, drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
@@ -16,7 +16,7 @@ const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000,
 const FIXED_SEEDS = variants([4, 119, 134])
 const NEW_SEEDS = 2
 const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
-const PEOPLE_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
+const RBAC_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 2)
 
 function report(result: ClusterSimulationResult): string {
@@ -71,13 +71,13 @@ t.test('the five rules of data hold under an operator who restores, scales, rena
 
 t.test('users stay within their rights and every change has one record, through elections and restores', async (t) => {
   const seen = new Set<string>()
-  for (const seed of PEOPLE_SEEDS) {
-    const result = await simulateCluster({ seed, drawProfile: drawPeopleProfile })
-    t.equal(report(result), 'converged', `people:${seed}`)
+  for (const seed of RBAC_SEEDS) {
+    const result = await simulateCluster({ seed, drawProfile: drawRbacProfile })
+    t.equal(report(result), 'converged', `rbac:${seed}`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  const rare = quickOrFull([], ['people: a label becomes a user', 'restore', 'forced cluster'])
-  for (const mark of ['people: a change by a restricted deployer', 'audit: a record is trimmed', ...rare])
+  const rare = quickOrFull([], ['rbac: a label becomes a user', 'restore', 'forced cluster'])
+  for (const mark of ['rbac: a change by a restricted deployer', 'audit: a record is trimmed', ...rare])
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 

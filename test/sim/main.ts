@@ -1,12 +1,12 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
-// RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
+// RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `rbac` (one with restricted users),
 // `releases` (one with pipelines), `hooks` (one whose services have hooks), `causes` (one whose failures have causes),
 // `clocks` (one with wrong clocks), `damage` (one whose workers lose their storage),
 // `certificates`, `schedules`, `notify`, `logs`, `routes`, `paths`, `images` or `usage`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
-import { drawDataProfile, drawPeopleProfile, drawReleaseProfile } from './cluster-profile.ts'
+import { drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { simulateImages } from './image-simulation.ts'
 import { simulateLogs } from './log-simulation.ts'
@@ -37,7 +37,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   nodes: simulateNodes,
   cluster: (options) => simulateCluster({ ...options, profile: { hasClient: true } }),
   data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
-  people: (options) => simulateCluster({ ...options, drawProfile: drawPeopleProfile }),
+  rbac: (options) => simulateCluster({ ...options, drawProfile: drawRbacProfile }),
   damage: (options) => simulateCluster({ ...options, profile: { damagesWorkers: true } }),
   hooks: (options) => simulateCluster({ ...options, profile: { hasHooks: true } }),
   causes: (options) => simulateCluster({ ...options, profile: { hasCauses: true, badImageRate: 0.6 } }),

@@ -10,10 +10,10 @@ import {
   type UsageValues,
   usageValues,
 } from '../../src/api/observe/usage.ts'
-import { ADMIN, type Rights } from '../../src/api/people/rights.ts'
+import { ADMIN, type Rights } from '../../src/api/rbac/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { scopedView } from '../../src/manager/people/scoped-view.ts'
+import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { collectUsage, NODE_MS, type OpenUsage } from '../../src/manager/usage/collect-usage.ts'
 import { stackOf, type UsageRequest, usagePlan } from '../../src/manager/usage/usage-plan.ts'
 import { usageRows } from '../../src/manager/usage/usage-rows.ts'

@@ -11,12 +11,12 @@ import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
 import type { Answer } from './api-client.ts'
 import { NODE_ID } from './api-cluster.ts'
-import { type Client, type PeopleApi, peopleApi, type UserClient } from './people-api.ts'
+import { type Client, type RbacApi, rbacApi, type UserClient } from './rbac-api.ts'
 
 export const CANARY = 'CANARY'
 export const FILE = { Name: 'file', UID: '0', GID: '0', Mode: 0o444 }
 
-export interface DeployerApi extends PeopleApi {
+export interface DeployerApi extends RbacApi {
   readonly ci: UserClient
   /** Creates an object as the admin. @returns its id */
   make(kind: 'service' | 'network' | 'secret' | 'config', body: object): Promise<string>
@@ -50,13 +50,13 @@ export function serviceOf(stack: string, name: string, { labels, container, task
 }
 
 export async function deployerApi(t: Pick<Test, 'teardown'>): Promise<DeployerApi> {
-  const people = await peopleApi(t)
-  const { cluster, admin } = people
+  const rbac = await rbacApi(t)
+  const { cluster, admin } = rbac
   const { store } = cluster
   cluster.addIngress()
   const api: DeployerApi = {
-    ...people,
-    ci: await people.user('ci', { role: 'deployer', stacks: ['shop'] }),
+    ...rbac,
+    ci: await rbac.user('ci', { role: 'deployer', stacks: ['shop'] }),
     make: async (kind, body) => {
       const { status, text, json } = await admin.ask('POST', `/${kind}s/create`, { body })
       if (status !== 201) throw new Error(text)

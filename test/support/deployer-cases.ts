@@ -2,7 +2,7 @@
 // which collects the holes of other products.
 
 import type { MountSpec, PortConfig } from '../../src/api/spec.ts'
-import type { Rule } from '../../src/manager/people/rules/violation.ts'
+import type { Rule } from '../../src/manager/rbac/rules/violation.ts'
 import { type Extra, inStack } from './deployer-api.ts'
 
 export type Case = readonly [number: number, what: string, rule: Rule, extra: Extra]

@@ -7,7 +7,7 @@ import type { StackPlan, WantedStack } from '../../src/api/stack-plan.ts'
 import { ReleaseController } from '../../src/manager/releases/release-controller.ts'
 import type { Answer } from './api-client.ts'
 import type { DeployerApi } from './deployer-api.ts'
-import type { Client } from './people-api.ts'
+import type { Client } from './rbac-api.ts'
 
 export const RELEASES = '/swarmd/stacks/shop/releases'
 

@@ -2,7 +2,7 @@
 // must not read contains a canary, so that a search through an answer finds any leak.
 
 import type { Cluster, Service, StoreObject } from '../../src/api/objects.ts'
-import type { Rights } from '../../src/api/people/rights.ts'
+import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { aConfig, aNetwork, aSecret, aService, aTask, statusOf, UNSTORED } from './objects.ts'

@@ -121,7 +121,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'volumes.jsonl', place: 9, field: 'spec' },
   },
   user: {
-    level: LEVELS.people,
+    level: LEVELS.rbac,
     format: 3,
     groups: none,
     claims: ({ name }) => nameClaim('user', name),
@@ -129,7 +129,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'users.jsonl', place: 10, field: 'rights' },
   },
   stack: {
-    level: LEVELS.people,
+    level: LEVELS.rbac,
     format: 3,
     groups: none,
     claims: ({ name }) => nameClaim('stack', name),
@@ -137,7 +137,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'stacks.jsonl', place: 11, field: 'exceptions' },
   },
   audit: {
-    level: LEVELS.people,
+    level: LEVELS.rbac,
     format: 3,
     groups: none,
     claims: none,

@@ -1,6 +1,6 @@
 // The logs that nodes keep of ended tasks: whose they are, and how the leader asks for them.
 
-import { sees } from '../people/rights.ts'
+import { sees } from '../rbac/rights.ts'
 
 /** What a kept log says about its task, which the store may have forgotten. */
 export interface LogOrigin {

@@ -1,6 +1,6 @@
 // What the page can do. `swarmctl ui` executes an act by running its command, so the command that the page shows is what happens.
 
-import type { Action } from '../people/rights.ts'
+import type { Action } from '../rbac/rights.ts'
 
 export type Act =
   | { readonly kind: 'scale'; readonly service: string; readonly replicas: number }

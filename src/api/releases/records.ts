@@ -1,8 +1,8 @@
 // What the store keeps about releases. A release is one state of a whole stack, with the steps that lead there. Its specs are objects of
 // their own, revisions, because one transaction cannot hold a large stack, and because most releases share most specs.
 
-import type { Caller } from '../people/caller.ts'
-import type { Rights } from '../people/rights.ts'
+import type { Caller } from '../rbac/caller.ts'
+import type { Rights } from '../rbac/rights.ts'
 import type { ServiceSpec } from '../spec.ts'
 
 /** One spec of one service. It never changes. */

@@ -135,7 +135,7 @@ export const CLUSTER = {
     help: 'how many records the audit log keeps; a record counts once for each 512 bytes',
     format: numberFrom(100, 100_000, /^[1-9]\d{2,5}$/, ['5000', '20000', '100000']),
     byDefault: '20000',
-    level: LEVELS.people,
+    level: LEVELS.rbac,
   }),
 }
 

@@ -2,7 +2,7 @@
 
 import { hasDays } from '../../lib/go-text/units.ts'
 import { LEVELS } from '../feature-levels.ts'
-import type { Role } from '../people/rights.ts'
+import type { Role } from '../rbac/rights.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { type Scope, validValue } from './setting.ts'
 import { settingOf } from './table.ts'

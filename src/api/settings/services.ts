@@ -13,10 +13,10 @@ import {
   parseCommandHooks,
 } from '../hooks/task-hooks.ts'
 import { LIMITS } from '../limits.ts'
-import { ROLES } from '../people/rights.ts'
-import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../people/socket-role.ts'
-import { stacksProblem } from '../people/user-json.ts'
 import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
+import { ROLES } from '../rbac/rights.ts'
+import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
+import { stacksProblem } from '../rbac/user-json.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
 import { formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
@@ -171,7 +171,7 @@ export const SERVICE = {
     help: 'the role of the service’s tasks on the Docker socket that they bind',
     format: oneOf(...ROLES),
     unset: 'admin',
-    level: LEVELS.people,
+    level: LEVELS.rbac,
     role: 'admin',
   }),
   socketStacks: row({
@@ -179,7 +179,7 @@ export const SERVICE = {
     help: 'the stacks in which they have that role',
     format: { accepted: 'names of stacks, separated by commas', examples: [], parse: stacksOf },
     unset: 'all stacks',
-    level: LEVELS.people,
+    level: LEVELS.rbac,
     role: 'admin',
   }),
 }

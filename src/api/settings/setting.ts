@@ -2,7 +2,7 @@
 // labels when they change a spec.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import type { Role } from '../people/rights.ts'
+import type { Role } from '../rbac/rights.ts'
 import type { Labels } from '../spec.ts'
 
 export const SETTING_PREFIX = 'io.swarmctl.'

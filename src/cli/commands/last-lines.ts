@@ -2,7 +2,7 @@
 
 import type { TaskJson } from '../../api/docker-json.ts'
 import { causeLine, plainOutput } from '../../api/observe/task-cause.ts'
-import type { WhoamiJson } from '../../api/people/user-json.ts'
+import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Context } from '../command.ts'

@@ -8,7 +8,7 @@ import {
   type TestJson,
 } from '../../api/channel-json.ts'
 import { CHANNEL_TYPES } from '../../api/notify/records.ts'
-import { stackList } from '../../api/people/socket-role.ts'
+import { stackList } from '../../api/rbac/socket-role.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
@@ -20,7 +20,7 @@ import { CliError } from '../line/cli-error.ts'
 import { type Flags, formatFlag, listType, positiveDurationType, quietFlag, textType } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
 import { renderListing, row } from '../output/listing.ts'
-import { ofNewManagers } from './people-shared.ts'
+import { ofNewManagers } from './rbac-shared.ts'
 import { removeEach as forEachNamed } from './shared.ts'
 
 const PATH = '/swarmd/channels'

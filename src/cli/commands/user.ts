@@ -1,7 +1,7 @@
 // `swarmctl user` manages who may do what. `swarmctl context export` gives a user his certificate.
 
-import { ACTIONS, may, ROLES } from '../../api/people/rights.ts'
-import { stackList } from '../../api/people/socket-role.ts'
+import { ACTIONS, may, ROLES } from '../../api/rbac/rights.ts'
+import { stackList } from '../../api/rbac/socket-role.ts'
 import {
   type RightsJson,
   rightsFromJson,
@@ -9,7 +9,7 @@ import {
   type UserJson,
   type UserSpecJson,
   type WhoamiJson,
-} from '../../api/people/user-json.ts'
+} from '../../api/rbac/user-json.ts'
 import type { Command, Context } from '../command.ts'
 import type { RequestOptions } from '../docker/daemon-link.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -18,7 +18,7 @@ import { type Flags, formatFlag, inspectFormatFlag, listType, quietFlag, switchT
 import { inspect } from '../output/inspect.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct, time } from '../output/shapes/shape.ts'
-import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './people-shared.ts'
+import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './rbac-shared.ts'
 import { removeEach } from './shared.ts'
 
 const PATH = '/swarmd/users'

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
-import { isApiAddress } from '../../api/people/api-address.ts'
+import { isApiAddress } from '../../api/rbac/api-address.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flag.ts'

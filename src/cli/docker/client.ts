@@ -2,7 +2,7 @@
 
 import { type IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { AS_HEADER } from '../../api/people/caller.ts'
+import { AS_HEADER } from '../../api/rbac/caller.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { parseExactJson } from '../../lib/exact-json.ts'
 import { CliError } from '../line/cli-error.ts'

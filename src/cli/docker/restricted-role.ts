@@ -1,6 +1,6 @@
 // Tells whether the user is confined by a role, for messages that would otherwise advise what he may not do.
 
-import type { WhoamiJson } from '../../api/people/user-json.ts'
+import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { type ApiClient, DaemonError } from './client.ts'
 
 /** undefined for an admin, and for a daemon that has no roles. */

@@ -4,7 +4,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { AS_HEADER } from '../../api/people/caller.ts'
+import { AS_HEADER } from '../../api/rbac/caller.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { duplexPair } from '../../lib/duplex-pair.ts'
 import { assert, CodedError } from '../../lib/errors.ts'

@@ -3,7 +3,7 @@
 
 import { taskSocketOf } from '../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../api/disk-pressure.ts'
-import { NO_LEADER_HEADER } from '../../api/people/api-address.ts'
+import { NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { encodeClusterInfo } from '../../manager/render/render.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../engine/api-version.ts'

@@ -4,8 +4,8 @@
 import { type AuditedObject, type AuditRecord, type IdentifiedRecord, storedRecord, userName } from '../../api/audit.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Audit } from '../../api/objects.ts'
-import type { Caller } from '../../api/people/caller.ts'
-import type { Action } from '../../api/people/rights.ts'
+import type { Caller } from '../../api/rbac/caller.ts'
+import type { Action } from '../../api/rbac/rights.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import type { Change, Proposer, StoreView } from '../store/types.ts'
 import { changedObjects, isBookkeeping } from './audited-objects.ts'
@@ -47,7 +47,7 @@ export function auditedProposer(
         return proposer.propose(transaction)
       const done = doneRecord(request, changedObjects(view, transaction), clock.wallMs())
       const record = { id: freeId(), ...storedRecord(done) }
-      const isStored = hasFeature(view.cluster(), 'people')
+      const isStored = hasFeature(view.cluster(), 'rbac')
       try {
         const index = await proposer.propose(isStored ? [...transaction, creationOf(record)] : transaction)
         applied?.(record, isStored)

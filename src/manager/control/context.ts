@@ -1,6 +1,6 @@
 // The context of all control API handlers, and the functions through which they write.
 
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'

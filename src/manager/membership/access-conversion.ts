@@ -3,7 +3,7 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import { ACCESS_LABEL_PREFIX, labelledUsers } from '../../api/remote-access.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
-import { newUser, relabelled } from '../people/users.ts'
+import { newUser, relabelled } from '../rbac/users.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 
 /** Well below the limit of a transaction's changes. */
@@ -41,7 +41,7 @@ export class AccessConversion implements Controller {
 
 function dueLabels(view: StoreView): readonly string[] {
   const cluster = view.cluster()
-  if (!hasFeature(cluster, 'people')) return []
+  if (!hasFeature(cluster, 'rbac')) return []
   return Object.keys(cluster?.spec.Labels ?? {})
     .filter((label) => label.startsWith(ACCESS_LABEL_PREFIX))
     .sort()

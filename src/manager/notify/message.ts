@@ -2,7 +2,7 @@
 
 import type { Alert, ChannelRecord, ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
-import { redactNames } from '../people/redact-names.ts'
+import { redactNames } from '../rbac/redact-names.ts'
 import type { StoreView } from '../store/types.ts'
 import { clipped } from './clipped.ts'
 import { problemsOf } from './next-alerts.ts'

@@ -2,14 +2,14 @@
 
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { shellText } from '../../lib/shell-text.ts'
 import { ageMs, isFromTheFuture } from '../loop/waits.ts'
-import { redactedText, storedObject } from '../people/scoped-view.ts'
-import { withoutValues } from '../people/shown-texts.ts'
+import { redactedText, storedObject } from '../rbac/scoped-view.ts'
+import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Onsets } from './onsets.ts'
 

@@ -2,8 +2,8 @@
 
 import type { Release } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { wholeView } from '../people/scoped-view.ts'
-import { withShownReasons } from '../people/shown-release.ts'
+import { wholeView } from '../rbac/scoped-view.ts'
+import { withShownReasons } from '../rbac/shown-release.ts'
 import type { StoreView } from '../store/types.ts'
 import { command, isRecent, serviceKey, VIEWER } from './problem.ts'
 

@@ -3,8 +3,8 @@
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { isScoped } from '../people/scoped-view.ts'
-import { updateOf } from '../people/update-of.ts'
+import { isScoped } from '../rbac/scoped-view.ts'
+import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** A forced update is no difference, because a rollback must not restart tasks for it. */

@@ -7,7 +7,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { isSameSpec } from '../people/update-of.ts'
+import { isSameSpec } from '../rbac/update-of.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 

@@ -4,7 +4,7 @@
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ServiceMode } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { isSameVersion } from '../people/update-of.ts'
+import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { differenceOf, lastGood, revisionsIn } from './history.ts'
 

@@ -3,7 +3,7 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { ADMIN, type Rights } from '../../api/people/rights.ts'
+import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -11,10 +11,10 @@ import { assert } from '../../lib/errors.ts'
 import { integerOf } from '../../lib/exact-json.ts'
 import { withStepRecord } from '../audit/step-record.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { judgeChange } from '../people/judge-change.ts'
-import { rightsOf } from '../people/rights-of.ts'
-import { visibleView } from '../people/scoped-view.ts'
-import { isSameSpec } from '../people/update-of.ts'
+import { judgeChange } from '../rbac/judge-change.ts'
+import { rightsOf } from '../rbac/rights-of.ts'
+import { visibleView } from '../rbac/scoped-view.ts'
+import { isSameSpec } from '../rbac/update-of.ts'
 import {
   acceptedSpec,
   creationOf,

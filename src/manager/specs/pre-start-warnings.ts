@@ -5,7 +5,7 @@ import { PRE_START_LABEL, releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
-import { updateOf } from '../people/update-of.ts'
+import { updateOf } from '../rbac/update-of.ts'
 import { replicas } from '../tasks/service-settings.ts'
 
 /**

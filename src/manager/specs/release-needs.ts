@@ -4,7 +4,7 @@ import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { routedObjects } from '../http/route-objects.ts'
-import { wholeView } from '../people/scoped-view.ts'
+import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** @param releases default: those of all stacks */

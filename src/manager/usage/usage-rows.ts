@@ -16,9 +16,9 @@ import type { HistoryRow, UsageReport, UsageWindow } from '../../api/observe/usa
 import type { Resources } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { wholeView } from '../people/scoped-view.ts'
 import { keepsRoom } from '../placement/kept-room.ts'
 import { slotKey, slotRoom } from '../placement/slot-room.ts'
+import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { stackOf, type UsagePlan } from './usage-plan.ts'
 

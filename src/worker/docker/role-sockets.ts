@@ -5,7 +5,7 @@ import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promi
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Task } from '../../api/objects.ts'
-import type { Identity } from '../../api/people/caller.ts'
+import type { Identity } from '../../api/rbac/caller.ts'
 import { bypassText, otherHostPaths, overlaps } from '../../api/socket-checks.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { errorMessage } from '../../lib/errors.ts'

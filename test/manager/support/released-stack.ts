@@ -1,7 +1,7 @@
 // The stack "shop" on a small cluster, deployed through releases as the API does it.
 
 import type { Release, Service } from '../../../src/api/objects.ts'
-import type { Caller } from '../../../src/api/people/caller.ts'
+import type { Caller } from '../../../src/api/rbac/caller.ts'
 import type { DeployRequest, RollbackRequest } from '../../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'

@@ -1,6 +1,6 @@
 // `stack allow`, `stack disallow` and `stack exceptions`: what the deployers of a stack may use beyond the stack.
 
-import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/people/exceptions-json.ts'
+import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/rbac/exceptions-json.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import type { Command, Context } from '../../command.ts'
 import type { Flag } from '../../line/flag.ts'

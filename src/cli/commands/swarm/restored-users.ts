@@ -1,11 +1,11 @@
 // A cluster that goes on from an earlier state does not know whose access has ended since. Only its admin does, so he is shown all users.
 
-import type { UserJson } from '../../../api/people/user-json.ts'
+import type { UserJson } from '../../../api/rbac/user-json.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { rightsText } from '../people-shared.ts'
+import { rightsText } from '../rbac-shared.ts'
 
 export async function warnOfRestoredUsers(context: Context, client: ApiClient): Promise<void> {
   const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch((error: unknown) => {

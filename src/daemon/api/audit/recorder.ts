@@ -114,7 +114,7 @@ export class Recorder {
   #clusterId(): string | undefined {
     const state = this.#options.cluster.state()
     const cluster = state.kind === 'manager' ? state.view.cluster() : undefined
-    return hasFeature(cluster, 'people') ? cluster?.id : undefined
+    return hasFeature(cluster, 'rbac') ? cluster?.id : undefined
   }
 
   /** Never rejects. Records stay while this node is no manager, because `swarm init --force-new-cluster` makes it one again. */

@@ -1,8 +1,8 @@
 // Decides with which rights a request is let in, and whether its caller still has them.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
-import { ADMIN, covers, type Rights } from '../../../api/people/rights.ts'
-import { forbidden, rightsOf } from '../../../manager/people/rights-of.ts'
+import { ADMIN, covers, type Rights } from '../../../api/rbac/rights.ts'
+import { forbidden, rightsOf } from '../../../manager/rbac/rights-of.ts'
 import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 import { type ClusterState, notLeader, requireManager } from '../node-state.ts'
 
@@ -19,12 +19,7 @@ export function isBeyondRoles({ caller, via }: IncomingRequest): boolean {
 /** @throws {CodedError} FORBIDDEN; NOT_MANAGER for a caller whose rights only managers know */
 export function rightsFor(request: Request, state: ClusterState, wallMs: number): Rights {
   const { caller, name, via } = request
-  if (
-    via === 'forwarded' &&
-    !request.isNamed &&
-    state.kind === 'manager' &&
-    hasFeature(state.view.cluster(), 'people')
-  ) {
+  if (via === 'forwarded' && !request.isNamed && state.kind === 'manager' && hasFeature(state.view.cluster(), 'rbac')) {
     throw forbidden(
       'old-manager',
       'the cluster has roles, and the manager that you asked is too old for them: upgrade its swarmd',

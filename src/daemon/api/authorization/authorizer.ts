@@ -1,10 +1,10 @@
 // The one way into the API. Plain, upgraded and hijacked requests pass here, whoever answers them: a route, an engine or another node.
 
 import { httpStatus } from '../../../api/error-status.ts'
-import type { Rights } from '../../../api/people/rights.ts'
+import type { Rights } from '../../../api/rbac/rights.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
-import { requireAction } from '../../../manager/people/require-action.ts'
+import { requireAction } from '../../../manager/rbac/require-action.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { AuthorizedRequest, IncomingRequest } from '../http/authorized-request.ts'
 import { isBeyondRoles, requireKept, rightsFor } from './admission.ts'

@@ -1,7 +1,7 @@
 // A request as it comes to the authorizer: who sends it, and by which way.
 
-import { AS_HEADER } from '../../../api/people/caller.ts'
-import { forbidden } from '../../../manager/people/rights-of.ts'
+import { AS_HEADER } from '../../../api/rbac/caller.ts'
+import { forbidden } from '../../../manager/rbac/rights-of.ts'
 import { parseTarget } from '../../engine/api-version.ts'
 import type { IncomingRequest, Origin } from '../http/authorized-request.ts'
 import { CALLER_HEADER, parseCaller } from '../http/caller-header.ts'

@@ -1,10 +1,10 @@
 // Limits the connections of each user who is no admin, so that one client's leak cannot use up a manager's files.
 
 import { LIMITS } from '../../../api/limits.ts'
-import { type Caller, holderOf } from '../../../api/people/caller.ts'
+import { type Caller, holderOf } from '../../../api/rbac/caller.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { rightsOf } from '../../../manager/people/rights-of.ts'
+import { rightsOf } from '../../../manager/rbac/rights-of.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { Origin } from '../http/authorized-request.ts'
 import { refuseRaw } from '../http/raw-request.ts'

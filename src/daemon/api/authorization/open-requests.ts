@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { LIMITS } from '../../../api/limits.ts'
-import { holderOf } from '../../../api/people/caller.ts'
+import { holderOf } from '../../../api/rbac/caller.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'

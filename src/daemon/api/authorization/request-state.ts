@@ -1,8 +1,8 @@
 // Makes the state through which a request reads and changes the cluster. Handlers have no other way to the store.
 
 import type { Clock } from '../../../lib/clock.ts'
-import { adminProposer, guardedProposer } from '../../../manager/people/guarded-proposer.ts'
-import { scopedView, visibleView } from '../../../manager/people/scoped-view.ts'
+import { adminProposer, guardedProposer } from '../../../manager/rbac/guarded-proposer.ts'
+import { scopedView, visibleView } from '../../../manager/rbac/scoped-view.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import type { ManagerState } from '../node-state.ts'
 

@@ -1,7 +1,7 @@
 // /swarmd/access: lists, grants and revokes remote access to the API.
 
 import { LIMITS } from '../../../api/limits.ts'
-import { hostOf } from '../../../api/people/api-address.ts'
+import { hostOf } from '../../../api/rbac/api-address.ts'
 import { accessRequestDecoder } from '../../../api/remote-access.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import {

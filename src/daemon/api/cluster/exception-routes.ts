@@ -1,6 +1,6 @@
 // `/swarmd/stacks`: what the deployers of each stack may use beyond the stack.
 
-import { exceptionsDecoder, exceptionsOf, stackJson } from '../../../api/people/exceptions-json.ts'
+import { exceptionsDecoder, exceptionsOf, stackJson } from '../../../api/rbac/exceptions-json.ts'
 import { allow, disallow } from '../../../manager/control/users/change-exceptions.ts'
 import { decodeJson, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'

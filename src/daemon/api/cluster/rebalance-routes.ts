@@ -11,8 +11,8 @@ import {
   rebalanceStatus,
   stopRebalance,
 } from '../../../manager/control/services/rebalance.ts'
-import { redactedText, wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/placement/cluster-map.ts'
+import { redactedText, wholeView } from '../../../manager/rbac/scoped-view.ts'
 import type { ServiceMoves } from '../../../manager/rebalance/rebalance-plan.ts'
 import { find } from '../../../manager/store/lookup.ts'
 import { type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'

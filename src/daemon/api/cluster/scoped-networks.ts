@@ -1,14 +1,14 @@
 // GET /networks and /networks/{id} for a restricted caller: the cluster's networks that he sees, and nothing of an engine.
 
 import { isNodeLocal } from '../../../api/node-local-network.ts'
-import { sees } from '../../../api/people/rights.ts'
+import { sees } from '../../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
 import { networkDetails } from '../../../manager/control/networks/network-details.ts'
 import { networkStatus } from '../../../manager/control/networks/network-status.ts'
 import { listNetworks, NETWORK_FILTERS } from '../../../manager/control/networks/networks.ts'
-import { wholeView } from '../../../manager/people/scoped-view.ts'
+import { wholeView } from '../../../manager/rbac/scoped-view.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../../manager/render/render.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { asObject, parseJson } from '../../engine/engine-json.ts'

@@ -1,6 +1,6 @@
 // /swarmd/users and /swarmd/whoami.
 
-import { userSpecDecoder } from '../../../api/people/user-json.ts'
+import { userSpecDecoder } from '../../../api/rbac/user-json.ts'
 import {
   createUser,
   removeUser,
@@ -9,9 +9,9 @@ import {
   userJson,
   whoamiJson,
 } from '../../../manager/control/users/users.ts'
-import { endOfAccess } from '../../../manager/people/rights-of.ts'
-import { wholeView } from '../../../manager/people/scoped-view.ts'
-import { allUsers } from '../../../manager/people/users.ts'
+import { endOfAccess } from '../../../manager/rbac/rights-of.ts'
+import { wholeView } from '../../../manager/rbac/scoped-view.ts'
+import { allUsers } from '../../../manager/rbac/users.ts'
 import { decodeJson, sendEmpty, sendJson, versionParameter } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'

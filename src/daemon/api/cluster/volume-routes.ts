@@ -1,6 +1,6 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
-import type { Action } from '../../../api/people/rights.ts'
+import type { Action } from '../../../api/rbac/rights.ts'
 import { list as listOf, object, taskCount, text } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'

@@ -1,6 +1,6 @@
 import { SECRET_VARIABLES_LABEL } from '../../../api/secret-variables.ts'
 import { SecretMask } from '../../../lib/secret-mask.ts'
-import { HIDDEN } from '../../../manager/people/hidden-values.ts'
+import { HIDDEN } from '../../../manager/rbac/hidden-values.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
 /** Hides the variables that hold secrets, and their values in the output of health checks, from admins too. @returns the same object if the container has none */

@@ -1,8 +1,8 @@
 // A request that the authorizer has let in.
 
 import type { Duplex } from 'node:stream'
-import type { Caller } from '../../../api/people/caller.ts'
-import type { Rights } from '../../../api/people/rights.ts'
+import type { Caller } from '../../../api/rbac/caller.ts'
+import type { Rights } from '../../../api/rbac/rights.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
 import type { Target } from '../../engine/api-version.ts'
 import type { ClusterState, ManagerState } from '../node-state.ts'

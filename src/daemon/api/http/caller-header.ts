@@ -1,7 +1,7 @@
 // Carries a caller from one swarmd to the next. Only managers can forward requests and open tunnels, so the header counts on these ways
 // alone. The API server removes it from every request that arrives.
 
-import type { Caller, Identity } from '../../../api/people/caller.ts'
+import type { Caller, Identity } from '../../../api/rbac/caller.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { asObject, parseJson } from '../../engine/engine-json.ts'
 import { decodePart } from './router.ts'

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { chmod, chown, unlink } from 'node:fs/promises'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, TLSSocket, type TlsOptions } from 'node:tls'
-import type { Identity } from '../../../api/people/caller.ts'
+import type { Identity } from '../../../api/rbac/caller.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { refuseRaw } from './raw-request.ts'
 

@@ -1,6 +1,6 @@
 // What a request asks for, in the words of roles and of the audit log.
 
-import type { Action } from '../../../api/people/rights.ts'
+import type { Action } from '../../../api/rbac/rights.ts'
 
 /** `api` is the API itself (ping, version); `machine` is the node that answers, with its engine. */
 export type RequestObject =

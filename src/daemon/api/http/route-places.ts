@@ -60,7 +60,7 @@ export class RoutePlaces {
       if (manager.leader === undefined) return 'retry'
       requireKnownSettings(manager.view, call)
       // An older leader keeps no records.
-      const leaderRecords = hasFeature(manager.view.cluster(), 'people')
+      const leaderRecords = hasFeature(manager.view.cluster(), 'rbac')
       const result = await forward(cluster, clock, manager.leader, call, url)
       if (result === 'answered' && leaderRecords) call.authorized.trail.leftToLeader()
       return result

@@ -1,10 +1,10 @@
 // Filters events as lists are filtered.
 
 import type { StoreObject } from '../../../api/objects.ts'
-import { type Rights, sees } from '../../../api/people/rights.ts'
+import { type Rights, sees } from '../../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { redactedText } from '../../people/scoped-view.ts'
-import { shownOrderText, withoutValues } from '../../people/shown-texts.ts'
+import { redactedText } from '../../rbac/scoped-view.ts'
+import { shownOrderText, withoutValues } from '../../rbac/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { ClusterEvent } from './events.ts'
 

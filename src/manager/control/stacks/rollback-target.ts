@@ -3,7 +3,7 @@
 import type { Release } from '../../../api/objects.ts'
 import { specsEqual } from '../../../api/spec-equality.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { isSameVersion } from '../../people/update-of.ts'
+import { isSameVersion } from '../../rbac/update-of.ts'
 import { isInPlace, revisionsIn } from '../../releases/history.ts'
 import type { StoreView } from '../../store/types.ts'
 

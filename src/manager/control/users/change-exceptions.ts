@@ -2,17 +2,17 @@
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Stack } from '../../../api/objects.ts'
-import { type ChangedExceptionsJson, stackJson } from '../../../api/people/exceptions-json.ts'
-import type { Exceptions } from '../../../api/people/records.ts'
-import { stacksProblem } from '../../../api/people/user-json.ts'
+import { type ChangedExceptionsJson, stackJson } from '../../../api/rbac/exceptions-json.ts'
+import type { Exceptions } from '../../../api/rbac/records.ts'
+import { stacksProblem } from '../../../api/rbac/user-json.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { routeTable } from '../../http/route-table.ts'
-import { EXCEPTION_KINDS, mapExceptions, portsOverlap, spelledExceptions, undermines } from '../../people/exceptions.ts'
-import { serviceViolations } from '../../people/rules/service-rules.ts'
-import { stackIn } from '../../people/rules/stack-names.ts'
-import { isLocking, type Scope, scopeOf, violationKey } from '../../people/rules/violation.ts'
+import { EXCEPTION_KINDS, mapExceptions, portsOverlap, spelledExceptions, undermines } from '../../rbac/exceptions.ts'
+import { serviceViolations } from '../../rbac/rules/service-rules.ts'
+import { stackIn } from '../../rbac/rules/stack-names.ts'
+import { isLocking, type Scope, scopeOf, violationKey } from '../../rbac/rules/violation.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
@@ -60,7 +60,7 @@ export async function disallow(
 }
 
 function requested(view: StoreView, stack: string, given: Exceptions): Exceptions {
-  requireLevel(view.cluster(), LEVELS.people, 'an exception for a stack')
+  requireLevel(view.cluster(), LEVELS.rbac, 'an exception for a stack')
   const problem = stacksProblem([stack])
   if (problem) throw refusal(problem)
   if (EXCEPTION_KINDS.every((kind) => given[kind].length === 0))

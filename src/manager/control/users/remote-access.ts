@@ -2,11 +2,11 @@
 
 import { LIMITS } from '../../../api/limits.ts'
 import type { Cluster } from '../../../api/objects.ts'
-import { hostOf, isApiAddress } from '../../../api/people/api-address.ts'
-import type { Caller } from '../../../api/people/caller.ts'
-import type { UserCertificate, UserRecord } from '../../../api/people/records.ts'
-import { ADMIN } from '../../../api/people/rights.ts'
-import { rightsJson } from '../../../api/people/user-json.ts'
+import { hostOf, isApiAddress } from '../../../api/rbac/api-address.ts'
+import type { Caller } from '../../../api/rbac/caller.ts'
+import type { UserCertificate, UserRecord } from '../../../api/rbac/records.ts'
+import { ADMIN } from '../../../api/rbac/rights.ts'
+import { rightsJson } from '../../../api/rbac/user-json.ts'
 import {
   type AccessJson,
   type AccessRequestJson,
@@ -18,8 +18,8 @@ import { formatTime, parseTime } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { createClientCertificate } from '../../ca/access-certificates.ts'
 import { certLifeMs } from '../../ca/create-cluster.ts'
-import { endOfAccess, forbidden } from '../../people/rights-of.ts'
-import { allUsers, certificateState, storeUser, userNamed } from '../../people/users.ts'
+import { endOfAccess, forbidden } from '../../rbac/rights-of.ts'
+import { allUsers, certificateState, storeUser, userNamed } from '../../rbac/users.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { rootDigest } from '../../trust/join-token.ts'

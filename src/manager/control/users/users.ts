@@ -2,21 +2,21 @@
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import type { Caller } from '../../../api/people/caller.ts'
-import { ACTIONS, type Action, hasRole, may, type Rights, sees } from '../../../api/people/rights.ts'
+import type { Caller } from '../../../api/rbac/caller.ts'
+import { ACTIONS, type Action, hasRole, may, type Rights, sees } from '../../../api/rbac/rights.ts'
 import {
   rightsFromJson,
   rightsJson,
   type UserJson,
   type UserSpecJson,
   type WhoamiJson,
-} from '../../../api/people/user-json.ts'
+} from '../../../api/rbac/user-json.ts'
 import { nameProblem } from '../../../api/remote-access.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseTime } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
-import { endOfAccess, forbidden } from '../../people/rights-of.ts'
-import { certificateState, dropUser, type KnownUser, storeUser, userNamed } from '../../people/users.ts'
+import { endOfAccess, forbidden } from '../../rbac/rights-of.ts'
+import { certificateState, dropUser, type KnownUser, storeUser, userNamed } from '../../rbac/users.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { requireCluster } from '../cluster/cluster.ts'
@@ -31,7 +31,7 @@ export async function createUser(context: ControlContext, spec: UserSpecJson): P
     // An earlier attempt was applied, but its response was lost.
     if (view.get('user', context.objectId)) return undefined
     const cluster = requireCluster(view)
-    requireLevel(cluster, LEVELS.people, 'creating a user')
+    requireLevel(cluster, LEVELS.rbac, 'creating a user')
     if (userNamed(view, name)) throw new CodedError('CONFLICT', `user ${name} already exists`)
     requireRoomForUser(view)
     return storeUser(view, cluster, { name, rights }, context.objectId, context.clock.wallMs())
@@ -49,7 +49,7 @@ export async function updateUser(
   const rights = rightsFromJson(spec)
   await proposeCurrent(context, (view) => {
     const cluster = requireCluster(view)
-    requireLevel(cluster, LEVELS.people, 'changing a user')
+    requireLevel(cluster, LEVELS.rbac, 'changing a user')
     const user = requireUser(view, name)
     if (user.meta.version !== version) throw outOfSequence()
     if (user.rights.role === 'admin' && rights.stacks?.length === 0) {

@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import type { InfoJson } from '../../../../api/docker-json.ts'
 import { LIMITS } from '../../../../api/limits.ts'
-import type { WhoamiJson } from '../../../../api/people/user-json.ts'
+import type { WhoamiJson } from '../../../../api/rbac/user-json.ts'
 import { formatTime, sleep } from '../../../../lib/clock.ts'
 import { Scope } from '../../../../lib/scope.ts'
 import type { Context } from '../../../command.ts'

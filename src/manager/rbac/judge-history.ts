@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Release, Revision } from '../../api/objects.ts'
-import { type Action, covers, may, sees } from '../../api/people/rights.ts'
+import { type Action, covers, may, sees } from '../../api/rbac/rights.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Asker } from './judge-change.ts'

@@ -1,6 +1,6 @@
 // The rules that keep a deployer in his stack, and the refusal that names one. docs/reference/roles.md lists them.
 
-import type { Exceptions } from '../../../api/people/records.ts'
+import type { Exceptions } from '../../../api/rbac/records.ts'
 import type { Annotations } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // What `swarmctl user` and `swarmctl context` have in common.
 
 import type { NodeJson } from '../../api/docker-json.ts'
-import type { AccessState, RightsJson } from '../../api/people/user-json.ts'
+import type { AccessState, RightsJson } from '../../api/rbac/user-json.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import type { Context } from '../command.ts'

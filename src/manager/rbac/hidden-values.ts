@@ -2,7 +2,7 @@
 // walk through a spec hides values and puts them back.
 
 import { hookValues } from '../../api/hooks/hook-fields.ts'
-import { hasRole, type Rights } from '../../api/people/rights.ts'
+import { hasRole, type Rights } from '../../api/rbac/rights.ts'
 import { settingOf } from '../../api/settings/table.ts'
 import type { Driver, Labels, MountSpec, NetworkAttachmentConfig, ServiceSpec, TaskSpec } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'

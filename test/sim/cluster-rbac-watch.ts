@@ -1,8 +1,8 @@
-// Judges what people's requests commit. It knows nothing of the product's rules or records: each transaction begins by creating a marker
+// Judges what users' requests commit. It knows nothing of the product's rules or records: each transaction begins by creating a marker
 // and ends by removing it, so the events between the two are that request's.
 
 import type { Cluster, Service, Stack, User } from '../../src/api/objects.ts'
-import type { Rights } from '../../src/api/people/rights.ts'
+import type { Rights } from '../../src/api/rbac/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { StoreEvent, StoreView, Transaction } from '../../src/manager/store/types.ts'
 import { aConfig } from '../support/objects.ts'
@@ -12,7 +12,7 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 /** the smallest limit that a cluster can set */
 export const AUDIT_RECORDS = 100
 const ACCESS_PREFIX = 'io.swarmctl-access.'
-const PEOPLE_LEVEL = 9
+const RBAC_LEVEL = 9
 
 export interface WatchedRequest {
   readonly id: string
@@ -43,7 +43,7 @@ interface History {
   cluster: Cluster | undefined
 }
 
-export class PeopleWatch {
+export class RbacWatch {
   readonly #cluster: SimulatedCluster
   readonly #marked = new Map<string, Marked>()
   readonly #histories: History[] = []
@@ -56,7 +56,7 @@ export class PeopleWatch {
 
   mark(transaction: Transaction, request: WatchedRequest, rights: Rights, view: StoreView): Transaction {
     const id = `marker-${this.#marked.size}`
-    const needsRecord = (view.cluster()?.featureLevel ?? 0) >= PEOPLE_LEVEL
+    const needsRecord = (view.cluster()?.featureLevel ?? 0) >= RBAC_LEVEL
     this.#marked.set(id, { request, isRestricted: rights.role !== 'admin', needsRecord })
     return [{ kind: 'create', object: aConfig(id) }, ...transaction, { kind: 'remove', objectKind: 'config', id }]
   }
@@ -108,7 +108,7 @@ export class PeopleWatch {
     const before = accessesOf(history)
     if (object.kind === 'user') keep(history.users, object, next !== undefined)
     else history.cluster = object
-    if (object.kind === 'user' && !this.#open) this.#cluster.mark('people: a label becomes a user')
+    if (object.kind === 'user' && !this.#open) this.#cluster.mark('rbac: a label becomes a user')
     const after = accessesOf(history)
     for (const name of new Set([...before.keys(), ...after.keys()])) {
       if (before.get(name) !== after.get(name) && name !== this.#open?.marked.request.about)
@@ -136,9 +136,9 @@ export class PeopleWatch {
     if (after && port !== undefined && port !== portOf(before)) {
       if (!this.#history.stacks.get(stackOf(after))?.exceptions.ports.includes(`${port}/tcp`))
         exceeds(`the stack may not publish ${port}`)
-      this.#cluster.mark('people: a change needs an exception')
+      this.#cluster.mark('rbac: a change needs an exception')
     }
-    this.#cluster.mark(`people: a change by a restricted ${role}`)
+    this.#cluster.mark(`rbac: a change by a restricted ${role}`)
   }
 
   #checkRecord({ request: { id, text, by }, needsRecord }: Marked, events: readonly StoreEvent[]): void {

@@ -5,15 +5,15 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import type { Test } from 'tap'
-import type { Identity } from '../../src/api/people/caller.ts'
-import type { Rights } from '../../src/api/people/rights.ts'
-import { rightsJson } from '../../src/api/people/user-json.ts'
+import type { Identity } from '../../src/api/rbac/caller.ts'
+import type { Rights } from '../../src/api/rbac/rights.ts'
+import { rightsJson } from '../../src/api/rbac/user-json.ts'
 import { run } from '../../src/cli/run.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { AccessGuard } from '../../src/daemon/api/authorization/access-guard.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { userNamed } from '../../src/manager/people/users.ts'
+import { userNamed } from '../../src/manager/rbac/users.ts'
 import { type Answer, type Asked, ask, type StandInEngine, standInEngine } from './api-client.ts'
 import { ApiCluster } from './api-cluster.ts'
 
@@ -36,7 +36,7 @@ export interface UserClient extends Client {
   readonly contextFile: string
 }
 
-export interface PeopleApi {
+export interface RbacApi {
   readonly cluster: ApiCluster
   readonly server: ApiServer
   readonly engine: StandInEngine
@@ -52,7 +52,7 @@ export interface PeopleApi {
   clientFor(identity: Identity): Promise<Client>
 }
 
-export async function peopleApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): Promise<PeopleApi> {
+export async function rbacApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): Promise<RbacApi> {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-people-'))
   const engine = await standInEngine(join(folder, 'engine.sock'))
   const cluster = given ?? (await ApiCluster.inSwarm())

@@ -1,7 +1,7 @@
 // Takes hidden values out of texts that may quote them: the errors of engines, templates, hooks and ACME orders.
 
 import { BEFORE_HOOK_OUTPUT } from '../../api/hooks/task-hooks.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { HIDDEN, hiddenValues, seesEnvironment } from './hidden-values.ts'
 

@@ -3,7 +3,7 @@
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import type { Service } from '../../api/objects.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 
 /** The field of a service that gets this spec. A source stays in it for as long as a rollback could bring its mount back. */

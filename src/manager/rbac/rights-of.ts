@@ -1,9 +1,9 @@
 // Reads a caller's rights from the store. In doubt, he has none.
 
 import { hasFeature } from '../../api/feature-levels.ts'
-import type { Caller, Identity } from '../../api/people/caller.ts'
-import { ADMIN, type Rights } from '../../api/people/rights.ts'
-import { SOCKET_ROLE_LABEL, socketRights } from '../../api/people/socket-role.ts'
+import type { Caller, Identity } from '../../api/rbac/caller.ts'
+import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
+import { SOCKET_ROLE_LABEL, socketRights } from '../../api/rbac/socket-role.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import { certificateState, userNamed } from './users.ts'
@@ -17,7 +17,7 @@ export function rightsOf(view: StoreView, { identity, as }: Pick<Caller, 'identi
   if (as === undefined) return own
   if (own.role !== 'admin')
     throw forbidden('as', `only an admin may try the rights of another user, and "${identity.name}" is none`)
-  if (!hasFeature(view.cluster(), 'people')) {
+  if (!hasFeature(view.cluster(), 'rbac')) {
     throw forbidden('as', 'there are no roles to try yet: upgrade swarmd on every manager first')
   }
   const other = userNamed(view, as)
@@ -52,7 +52,7 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   const cluster = view.cluster()
   const user = userNamed(view, name)
   // Below the level of roles, a revocation removes the user, and there is no `user create`.
-  if (!user && hasFeature(cluster, 'people')) {
+  if (!user && hasFeature(cluster, 'rbac')) {
     throw forbidden(
       'revoked',
       `the access of "${name}" was revoked, and there is no such user: an admin must run "swarmctl user create ${name} --role ROLE --stack STACK" first, then "swarmctl context export ${name}"`,

@@ -1,7 +1,7 @@
 // Managers write their texts for admins: "port 80 is in use by service blog_web". This takes the names and ids of hidden objects out of them.
 
 import type { StoreObject } from '../../api/objects.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import { routeTable } from '../http/route-table.ts'
 import type { StoreView } from '../store/types.ts'
 import { HIDDEN } from './hidden-values.ts'

@@ -1,4 +1,4 @@
-// What the store keeps about people: users, and the exceptions of stacks.
+// What the store keeps for RBAC: users, and the exceptions of stacks.
 
 import type { Rights } from './rights.ts'
 

@@ -1,7 +1,7 @@
 // Decides which objects exist for a restricted caller.
 
 import type { Certificate, Network, ObjectKind, ObjectsByKind, StoreObject, Volume } from '../../api/objects.ts'
-import { type Rights, sees } from '../../api/people/rights.ts'
+import { type Rights, sees } from '../../api/rbac/rights.ts'
 import type { Annotations, Labels } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { routeTable } from '../http/route-table.ts'

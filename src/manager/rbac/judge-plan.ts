@@ -1,7 +1,7 @@
 // Judges the steps of a deployment before the first is made, so that a stack which breaks a rule changes nothing.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { PlannedAction, WantedService, WantedStack } from '../../api/stack-plan.ts'
 import { networkCreateDecoder, networkSpecOf } from '../../api/validation/object-decoders.ts'

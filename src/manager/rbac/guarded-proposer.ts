@@ -1,7 +1,7 @@
 // The proposers of callers. Every write of the API passes one, so a handler cannot forget a rule.
 
 import type { StoreObject } from '../../api/objects.ts'
-import type { Caller } from '../../api/people/caller.ts'
+import type { Caller } from '../../api/rbac/caller.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'

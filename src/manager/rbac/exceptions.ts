@@ -1,7 +1,7 @@
 // The exceptions of a stack: how each kind is written, and what it allows.
 
 import { LIMITS } from '../../api/limits.ts'
-import type { Exceptions } from '../../api/people/records.ts'
+import type { Exceptions } from '../../api/rbac/records.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { CodedError } from '../../lib/errors.ts'
 

@@ -1,7 +1,7 @@
 // The reasons in a release quote the errors of tasks and the refusals of the leader, which may hold hidden values and the names of other stacks.
 
 import type { Release } from '../../api/objects.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { StoreView } from '../store/types.ts'

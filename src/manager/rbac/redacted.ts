@@ -17,7 +17,7 @@ import type {
   Volume,
 } from '../../api/objects.ts'
 import { withoutOutput } from '../../api/observe/task-cause.ts'
-import { may, type Rights } from '../../api/people/rights.ts'
+import { may, type Rights } from '../../api/rbac/rights.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { CLUSTER_SCHEDULES } from '../../api/settings/schedules.ts'
 import type { Annotations } from '../../api/spec.ts'

@@ -1,9 +1,9 @@
 // Refuses an action that a caller's role does not include, with a text that tells him whom to ask for what.
 
-import type { Caller } from '../../api/people/caller.ts'
-import { LOCAL_DOCKER } from '../../api/people/local-docker.ts'
-import { ACTIONS, type Action, may, type Rights } from '../../api/people/rights.ts'
-import { SOCKET_ROLE_LABEL } from '../../api/people/socket-role.ts'
+import type { Caller } from '../../api/rbac/caller.ts'
+import { LOCAL_DOCKER } from '../../api/rbac/local-docker.ts'
+import { ACTIONS, type Action, may, type Rights } from '../../api/rbac/rights.ts'
+import { SOCKET_ROLE_LABEL } from '../../api/rbac/socket-role.ts'
 import { forbidden } from './rights-of.ts'
 
 /** It does not advise the role admin, because an admin is root on every node. */

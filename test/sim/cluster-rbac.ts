@@ -1,11 +1,11 @@
-// The people of a simulated cluster. An admin creates, changes and removes users and exceptions. The users ask for anything, whatever their
+// The RBAC users of a simulated cluster. An admin creates, changes and removes users and exceptions. The users ask for anything, whatever their
 // rights are, through the same rights, views and proposers as at the API's authorizer. Requests are repeated after an election as they are there.
 
 import { X509Certificate } from 'node:crypto'
 import { userName } from '../../src/api/audit.ts'
-import type { Caller } from '../../src/api/people/caller.ts'
-import { type Action, may } from '../../src/api/people/rights.ts'
-import type { UserSpecJson } from '../../src/api/people/user-json.ts'
+import type { Caller } from '../../src/api/rbac/caller.ts'
+import { type Action, may } from '../../src/api/rbac/rights.ts'
+import type { UserSpecJson } from '../../src/api/rbac/user-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { asksForRetry } from '../../src/daemon/api/http/call.ts'
@@ -19,14 +19,14 @@ import { createService, removeService, updateService } from '../../src/manager/c
 import { allow, disallow } from '../../src/manager/control/users/change-exceptions.ts'
 import { grantAccess, revokeAccess } from '../../src/manager/control/users/remote-access.ts'
 import { createUser, removeUser, requireUser, updateUser } from '../../src/manager/control/users/users.ts'
-import { NO_EXCEPTIONS } from '../../src/manager/people/exceptions.ts'
-import { guardedProposer } from '../../src/manager/people/guarded-proposer.ts'
-import { rightsOf } from '../../src/manager/people/rights-of.ts'
-import { visibleView } from '../../src/manager/people/scoped-view.ts'
-import { userNamed } from '../../src/manager/people/users.ts'
+import { NO_EXCEPTIONS } from '../../src/manager/rbac/exceptions.ts'
+import { guardedProposer } from '../../src/manager/rbac/guarded-proposer.ts'
+import { rightsOf } from '../../src/manager/rbac/rights-of.ts'
+import { visibleView } from '../../src/manager/rbac/scoped-view.ts'
+import { userNamed } from '../../src/manager/rbac/users.ts'
 import type { Proposer } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'
-import { PeopleWatch, type WatchedRequest } from './cluster-people-watch.ts'
+import { RbacWatch, type WatchedRequest } from './cluster-rbac-watch.ts'
 import type { Requests } from './cluster-requests.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
@@ -48,8 +48,8 @@ interface Wish {
   readonly perform: (context: ControlContext) => Promise<unknown>
 }
 
-export class People {
-  readonly watch: PeopleWatch
+export class RbacUsers {
+  readonly watch: RbacWatch
   readonly #cluster: SimulatedCluster
   readonly #requests: Requests
   readonly #random: SeededRandom
@@ -58,7 +58,7 @@ export class People {
   #requestPem: string | undefined
 
   constructor(cluster: SimulatedCluster, requests: Requests, random: SeededRandom) {
-    this.watch = new PeopleWatch(cluster)
+    this.watch = new RbacWatch(cluster)
     this.#cluster = cluster
     this.#requests = requests
     this.#random = random
@@ -169,15 +169,15 @@ export class People {
       try {
         if (leader) {
           await wish.perform(this.#enter(leader, request, caller, wish, removal))
-          if (attempt > 1) cluster.mark('people: a repeated request is done')
+          if (attempt > 1) cluster.mark('rbac: a repeated request is done')
           return cluster.rewinds === rewinds ? this.watch.acknowledged(request) : undefined
         }
       } catch (error) {
         const isRepeatable = wish.repeats === 'creation' || (wish.repeats === 'removal' && removal.id !== undefined)
         const isUnknown = errorCode(error) === 'PROPOSAL_UNKNOWN'
-        if (errorCode(error) === 'FORBIDDEN') cluster.mark('people: a request is forbidden')
+        if (errorCode(error) === 'FORBIDDEN') cluster.mark('rbac: a request is forbidden')
         if (!asksForRetry(error) && !(isUnknown && isRepeatable)) throw error
-        if (isUnknown) cluster.mark('people: a request with unknown outcome is repeated')
+        if (isUnknown) cluster.mark('rbac: a request with unknown outcome is repeated')
       }
       await sleep(cluster.clock, RETRY_MS)
       leader = this.#leader()

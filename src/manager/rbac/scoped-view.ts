@@ -14,7 +14,7 @@ import type {
   Task,
   Volume,
 } from '../../api/objects.ts'
-import { type Rights, sees } from '../../api/people/rights.ts'
+import { type Rights, sees } from '../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
 import { CodedError } from '../../lib/errors.ts'

@@ -3,8 +3,8 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Meta, User } from '../../api/objects.ts'
-import type { UserCertificate, UserRecord } from '../../api/people/records.ts'
-import type { AccessState } from '../../api/people/user-json.ts'
+import type { UserCertificate, UserRecord } from '../../api/rbac/records.ts'
+import type { AccessState } from '../../api/rbac/user-json.ts'
 import { labelledUsers, withAccess, withoutAccess } from '../../api/remote-access.ts'
 import type { Labels } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
@@ -42,7 +42,7 @@ export function storeUser(
   wallMs: number,
 ): Transaction {
   const { name, rights, certificate } = user
-  if (!hasFeature(cluster, 'people')) {
+  if (!hasFeature(cluster, 'rbac')) {
     const labels = certificate && withAccess(cluster.spec.Labels, name, certificate)
     return labels ? [relabelled(cluster, labels)] : dropLabel(cluster, name)
   }
