@@ -23,7 +23,7 @@ export type StoredNode =
   | { readonly kind: 'none' }
   | { readonly kind: 'locked'; readonly nodeId: string }
   | { readonly kind: 'ready'; readonly identity: Identity; readonly membership: Membership }
-  /** `message` is for users, with the ways out */
+  /** `message` is for users, with the remedies */
   | { readonly kind: 'damaged'; readonly message: string }
 
 const ADVICE = [

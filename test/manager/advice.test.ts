@@ -7,7 +7,7 @@ import { formatTime } from '../../src/lib/clock.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
-import { waysOut } from '../../src/manager/volumes/wait-texts.ts'
+import { remediesFor } from '../../src/manager/volumes/wait-texts.ts'
 import { lossyBeginning } from '../support/lossy-advice.ts'
 import { COPIED, DATA, record, spec, start } from './support/volume-cluster.ts'
 
@@ -58,7 +58,7 @@ t.test('no text in the source begins its advice with a loss', async (t) => {
   t.same(found, [])
 })
 
-t.test('the ways out for a volume that is out of reach begin with one that keeps the data', async (t) => {
+t.test('the remedies for a volume that is out of reach begin with one that keeps the data', async (t) => {
   for (const mount of [DATA, COPIED]) {
     const c = await start(spec([mount]))
     t.teardown(() => c.stop())
@@ -69,7 +69,7 @@ t.test('the ways out for a volume that is out of reach begin with one that keeps
     const [volume, nowMs] = [record(c), c.clock.wallMs()]
     const missing = { ...volume, presence: 'missing' } as const
     const texts = [
-      ...[volume, missing, { ...volume, nodeId: 'gone' }].map((one) => waysOut(c.store, one, nowMs).join('; ')),
+      ...[volume, missing, { ...volume, nodeId: 'gone' }].map((one) => remediesFor(c.store, one, nowMs).join('; ')),
       ...['n1', 'n2'].map((id) => holdsText(volumeHolds(c.store, id, nowMs))),
       ...[volume, { ...missing, copies: [] }].map((one) => choiceText(c.store, [one])),
     ]

@@ -327,7 +327,7 @@ t.test("the engine's firewall can be switched off by a flag or in its daemon.jso
   t.has(engineSettings(['dockerd'], '{"iptables": false}'), { hasFirewall: false })
 })
 
-t.test('the addresses of the way out leave a hosts file, and an extra host at its gateway stays', async (t) => {
+t.test('the addresses of the egress link leave a hosts file, and an extra host at its gateway stays', async (t) => {
   const kept = ['127.0.0.1\tlocalhost', '100.96.0.1\thost', '# 100.96.0.7', '10.0.1.20\tweb', '']
   const hosts = [...kept.slice(0, 3), '::ffff:100.96.0.7\tweb', 'fd73::7\tweb', '::ffff:10.0.1.20\tweb', ''].join('\n')
   t.equal(correctedHosts(hosts, ['100.96.0.0/16', 'fd73::/96']), kept.join('\n'))

@@ -1,4 +1,4 @@
-// Plain containers that join and leave overlays, on an old and a new engine: their way out, ports, names and addresses.
+// Plain containers that join and leave overlays, on an old and a new engine: their egress link, ports, names and addresses.
 // ENGINE is the Debian release or the folder of the worker's engine; the manager has the machine's.
 
 import t, { type Test } from 'tap'
@@ -48,7 +48,7 @@ for (const host of lab.hosts) {
     })
   await docker('network create br')
 
-  scenario('an overlay takes over the ports and the way out of a bridge', async (t) => {
+  scenario('an overlay takes over the ports and egress of a bridge', async (t) => {
     await docker('run -d --name box --network br -p 9201:8080 hello:1', 'network connect shared box')
     t.notMatch(await routes(), 'ethgw')
     for (const line of ['network disconnect br box', 'restart -t 0 box']) {
@@ -69,7 +69,7 @@ for (const host of lab.hosts) {
     await answers(9300)
   })
 
-  scenario('the way out comes and goes with the overlay that is not internal', async (t) => {
+  scenario('the egress link comes and goes with the overlay that is not internal', async (t) => {
     await docker('run -d --name box --network int busybox', 'network connect shared box')
     t.match(await routes(), /^default .* ethgw0/m)
     t.notMatch(await docker('exec box cat /etc/hosts'), /^100\./m, 'the own name does not mean the way out')

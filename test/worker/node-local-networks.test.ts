@@ -46,7 +46,7 @@ t.test('without an overlay, the data plane has no part in the container', async 
   t.match(joined('lan').networks, [{ id: 'lan', nodeLocal: { driver: 'macvlan', configFrom: 'here' } }])
 })
 
-t.test('beside an overlay, it is the way out unless it is internal', async (t) => {
+t.test('beside an overlay, it is the egress unless it is internal', async (t) => {
   t.strictSame(namesOf('lan', 'front'), ['front', 'lan'])
   t.strictSame(namesOf('closed', 'front'), ['front', 'swarmctl_egress', 'closed'])
 })

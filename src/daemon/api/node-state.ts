@@ -11,7 +11,7 @@ export type ClusterState =
   /** This machine is joining: it has a node id, but is not connected to the cluster yet. */
   | { readonly kind: 'pending'; readonly nodeId: string }
   | { readonly kind: 'locked' }
-  /** `isDamaged`: the node's files or its Raft state cannot be read. Its containers run on, and the message names the ways out. */
+  /** `isDamaged`: the node's files or its Raft state cannot be read. Its containers run on, and the message names the remedies. */
   | { readonly kind: 'error'; readonly message: string; readonly isDamaged?: true }
   | {
       readonly kind: 'worker'

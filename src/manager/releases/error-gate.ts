@@ -18,7 +18,7 @@ const MIN_REQUESTS = 20
 /** The verdict is sought each second, so chance gets many tries. A difference counts from this many standard errors. */
 const MIN_DEVIATIONS = 3
 
-/** undefined if the step is not judged by its answers. A return to an earlier release never is, because it is the way out. */
+/** undefined if the step is not judged by its answers. A return to an earlier release never is, because it is the remedy. */
 export function allowedIncrease(view: StoreView, release: Release, step: ReleaseStep): number | undefined {
   if (release.cause !== 'deploy' || step.action !== 'update') return undefined
   return settingValue(SERVICE.max5xxIncrease, revisionsIn(view, release).get(step.service)?.spec.Labels)

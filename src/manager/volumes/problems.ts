@@ -10,7 +10,7 @@ import { divergenceText } from './choice-texts.ts'
 import { rivalsOf } from './lines.ts'
 import { ago, nodeName, recoveryText, toSecond, withoutNodeText } from './volume-texts.ts'
 import { groupOf, isLost, settingsOf, wholeCopies } from './volume-users.ts'
-import { waysOut } from './wait-texts.ts'
+import { remediesFor } from './wait-texts.ts'
 
 const REPLACED =
   'its node has data under its name, but that is other or older data, or its file swarmd-lineage is damaged'
@@ -25,7 +25,7 @@ export function volumeProblems(view: StoreView, volume: Volume, nowMs: number): 
         : volume.isReplaced
           ? REPLACED
           : 'it was removed from its node'
-    return [[cause, ...waysOut(view, volume, nowMs)].join('; ')]
+    return [[cause, ...remediesFor(view, volume, nowMs)].join('; ')]
   }
   const tooOld = `its newest copy is older than ${COPY_MAX_AGE_LABEL} allows, and would not take over by itself`
   return [...(problem ? [problem.message] : []), ...(hasOutdatedCopy(view, volume, nowMs) ? [tooOld] : [])]

@@ -42,7 +42,7 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
   const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
   if (silent && !isUnheard(view, nodeId)) {
     const own = `\`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
-    const without = isLost(view, volume) ? waysOut(view, volume, nowMs) : [own]
+    const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : [own]
     return [unheardText(view, silent, spec.Name), ...without].join('; ')
   }
   const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
@@ -52,7 +52,7 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
       : presence === 'missing'
         ? `waiting for ${what}, which was removed from node ${node}${isReplaced ? ' and replaced by other or older data' : ''}`
         : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
-  return [cause, ...waysOut(view, volume, nowMs)].join('; ')
+  return [cause, ...remediesFor(view, volume, nowMs)].join('; ')
 }
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {
@@ -68,7 +68,7 @@ export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Vol
 }
 
 /** The commands that let a slot go on although its volume is out of reach. */
-export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
+export function remediesFor(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
   const reference = volumeReference(view, volume)
   const node = view.get('node', volume.nodeId)
   if (node?.status.state === 'unknown' && !isUnheard(view, node.id)) return []

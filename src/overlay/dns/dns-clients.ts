@@ -122,9 +122,9 @@ function clientOf(
   const others = (container?.attachments ?? [])
     .filter(({ kind }) => kind !== 'cluster')
     .sort((a, b) => compareText(a.networkName, b.networkName))
-  // Every container on a network that is not internal can reach the outside. Its way out may be missing in
+  // Every container on a network that is not internal can reach the outside. Its egress link may be missing in
   // `attachments`: a container with host-mode ports uses a bridge network of the engine.
-  const hasWayOut = (local: LocalAttachment) =>
+  const hasEgress = (local: LocalAttachment) =>
     isGateway(local) || local.others === 'gateway' || networks.get(local.networkId)?.internal === false
   // swarmd gives most containers this name server as their own
   const gateways = overlays.flatMap(({ networkId }) => networks.get(networkId)?.subnets ?? [])
@@ -141,7 +141,7 @@ function clientOf(
     networkIds: overlays.map(({ networkId }) => networkId),
     engineNetworkIds: others.flatMap(({ kind, networkId }) => (kind === 'own' ? [networkId] : [])),
     links: container ? linksOf(container, attachments) : [],
-    forwards: attachments.some(hasWayOut) || others.some(({ isInternal }) => !isInternal),
+    forwards: attachments.some(hasEgress) || others.some(({ isInternal }) => !isInternal),
     nameServers: [...new Set(nameServers)],
   }
 }

@@ -173,13 +173,13 @@ export class ContainerInteriors {
     }
   }
 
-  /** @param mayHaveNewWayOut the engine may have created the network of the way out since the last look at its subnets */
-  async #correctHosts({ sandbox = '' }: LocalAttachment, mayHaveNewWayOut = false): Promise<void> {
+  /** @param mayHaveNewEgress the engine may have created the egress network since the last look at its subnets */
+  async #correctHosts({ sandbox = '' }: LocalAttachment, mayHaveNewEgress = false): Promise<void> {
     const interior = this.#interiors.get(sandbox)
     const overlay = this.#attachmentsOf(sandbox).find((local) => this.#mayBePlain(local))
     if (!interior || !overlay) return
     try {
-      if (mayHaveNewWayOut || !interior.hosts) interior.hosts = this.#findHosts(overlay)
+      if (mayHaveNewEgress || !interior.hosts) interior.hosts = this.#findHosts(overlay)
       const hosts = await interior.hosts
       if (hosts) await correctHostsFile(hosts.path, hosts.subnets)
       else interior.hosts = undefined

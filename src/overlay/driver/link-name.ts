@@ -3,8 +3,8 @@
 /** Docker's option of an end point that names its link. */
 export const LINK_NAME_KEY = 'com.docker.network.endpoint.ifname'
 
-/** Prefix of the link for the way out. With `eth`, the engine would often give this link the name `eth0`, which programs take for their own. */
-export const WAY_OUT_PREFIX = 'ethgw'
+/** Prefix of the link for egress. With `eth`, the engine would often give this link the name `eth0`, which programs take for their own. */
+export const EGRESS_LINK_PREFIX = 'ethgw'
 
 const DEFAULT_PREFIX = 'eth'
 /** Prefix of links that are renamed afterwards. The engine then still numbers the others from `eth0`. */

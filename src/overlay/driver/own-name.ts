@@ -1,4 +1,4 @@
-// The engine lists all addresses of a container under its host name in /etc/hosts, also that of its hidden way out. A program that
+// The engine lists all addresses of a container under its host name in /etc/hosts, also that of its hidden egress link. A program that
 // looks up its own name could then announce an address that nobody reaches. Engine 28 also writes the IPv4 addresses of
 // a network driver as IPv6 addresses, `::ffff:10.0.1.5`. Tasks have a hosts file from swarmd instead.
 

@@ -142,7 +142,7 @@ export class DockerExecutor implements Executor {
    */
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
-  /** tasks that are known to have one way out at most, which saves a look at their networks */
+  /** tasks that are known to have one egress link at most, which saves a look at their networks */
   readonly #withOneGateway = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined

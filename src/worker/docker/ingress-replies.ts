@@ -25,7 +25,7 @@ export interface RoutedEndpoint {
 /** Both the number of the routing table and the priority of the rule. */
 const TABLE = '7946'
 
-/** Arguments of `ip`; none if the container has no other way out than the ingress network, or is not on it. */
+/** Arguments of `ip`; none if the container has no other egress than the ingress network, or is not on it. */
 export function replyCommands({ Networks }: RoutedNetworks): readonly (readonly string[])[] {
   const endpoints = Object.values(Networks ?? {})
   const ingress = endpoints.find(({ DriverOpts }) => DriverOpts?.[ENDPOINT_REPLIES_KEY])

@@ -53,7 +53,7 @@ export function wishesFor(
   const attachment = attachments
     .flatMap((task) => task.attachments)
     .find(({ networkId }) => networks.get(networkId)?.spec.Name === clusterNameOf(name, networkId))
-  // `bridge` stands for the container's other networks, so that no way out is added.
+  // `bridge` stands for the container's other networks, so that no egress link is added.
   return attachment && { ...common, attachments: [attachment], others: ['bridge'] }
 }
 

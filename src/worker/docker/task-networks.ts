@@ -8,7 +8,7 @@ import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr, widthOf 
 import { compareText } from '../../lib/compare-text.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { DataPlaneFacts } from '../../overlay/control/client.ts'
-import { LINK_NAME_KEY, WAY_OUT_PREFIX } from '../../overlay/driver/link-name.ts'
+import { EGRESS_LINK_PREFIX, LINK_NAME_KEY } from '../../overlay/driver/link-name.ts'
 import { EGRESS_NETWORK_ID, type HostModePort } from '../../overlay/records/desired-state.ts'
 import {
   EGRESS_NETWORK_NAME,
@@ -85,7 +85,7 @@ export interface NetworkWishes {
   readonly networks: ReadonlyMap<string, Network>
   /** names of networks outside the cluster to which the container is connected too, such as `bridge` */
   readonly others: readonly string[]
-  /** The container already is on an overlay that is not internal, and needs a way out even without `attachments`. */
+  /** The container already is on an overlay that is not internal, and needs an egress link even without `attachments`. */
   readonly isOnOpenOverlay?: boolean
   /** The container never changes its networks, so the data plane can be told of them in advance. */
   readonly isTask?: boolean
@@ -135,7 +135,7 @@ function usersOptions(options: DriverOptions | null | undefined): DriverOptions 
 export function networksFor(wishes: NetworkWishes, facts: DataPlaneFacts): ContainerNetworks {
   const parts = wishes.attachments.flatMap(({ networkId }) => nodeLocalPart(wishes.networks.get(networkId)) ?? [])
   const attachments = wishes.attachments.filter(({ networkId }) => !parts.some(({ id }) => id === networkId))
-  // A network with a gateway of its own takes the place of the data plane's way out.
+  // A network with a gateway of its own takes the place of the data plane's egress link.
   const open = parts.filter(({ nodeLocal }) => !nodeLocal.isInternal).map(({ name }) => name)
   const rest = overlaysFor(
     { ...wishes, attachments, others: [...open, ...wishes.others] },
@@ -194,20 +194,21 @@ function overlaysFor(wishes: NetworkWishes, nodeLocal: readonly string[], facts:
     ...(wishes.nameServers.length > 0 && { [ENDPOINT_DNS_KEY]: upstreamsOption(wishes.nameServers) }),
     ...(isBesideOthers && { [ENDPOINT_OTHERS_KEY]: hasOther ? 'gateway' : 'internal' }),
   }
-  const wayOut = {
+  const egressOptions = {
     ...common,
-    ...((hasOwnLink || hasOther || wishes.isOnOpenOverlay) && { [LINK_NAME_KEY]: `${WAY_OUT_PREFIX}0` }),
+    ...((hasOwnLink || hasOther || wishes.isOnOpenOverlay) && { [LINK_NAME_KEY]: `${EGRESS_LINK_PREFIX}0` }),
     ...(onIngress && hasOther && { [ENDPOINT_REPLIES_KEY]: 'true' }),
     ...(ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(ports) }),
   }
-  const optionsOf = ({ id, spec }: Network) => (spec.Ingress ? wayOut : { ...wishes.driverOptions?.get(id), ...common })
+  const optionsOf = ({ id, spec }: Network) =>
+    spec.Ingress ? egressOptions : { ...wishes.driverOptions?.get(id), ...common }
   return {
     networks: [...places.map(({ local }) => local), ...own],
     endpoints: [
       ...[...overlays, ...places.filter(({ network }) => network.spec.Ingress)].map(
         ({ network, local, settings }) => [local.name, withOptions(settings, optionsOf(network))] as const,
       ),
-      ...own.map(({ name, driver }) => [name, withOptions({}, driver ? wayOut : {})] as const),
+      ...own.map(({ name, driver }) => [name, withOptions({}, driver ? egressOptions : {})] as const),
       ...others.map((name) => [name, {}] as const),
     ],
     nameServer: onIngress || egress ? facts.dnsAddress : (places[0]?.local.subnets[0]?.gateway ?? facts.dnsAddress),
@@ -257,7 +258,7 @@ const PORTS_NETWORK: LocalNetwork = {
   subnets: [],
   options: {
     'com.docker.network.bridge.enable_icc': 'false',
-    'com.docker.network.container_iface_prefix': WAY_OUT_PREFIX,
+    'com.docker.network.container_iface_prefix': EGRESS_LINK_PREFIX,
   },
 }
 

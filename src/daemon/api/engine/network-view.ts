@@ -3,7 +3,7 @@
 
 import { addressesHere } from '../../../api/publish-addresses.ts'
 import { parseAddress } from '../../../lib/cidr.ts'
-import { LINK_NAME_KEY, WAY_OUT_PREFIX } from '../../../overlay/driver/link-name.ts'
+import { EGRESS_LINK_PREFIX, LINK_NAME_KEY } from '../../../overlay/driver/link-name.ts'
 import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'
 import type { HostModePort } from '../../../overlay/records/desired-state.ts'
 import {
@@ -174,7 +174,7 @@ function shownEndpoint(
     ...rest
   } = asObject(settings.DriverOpts)
   const { [LINK_NAME_KEY]: linkName, ...unnamed } = rest
-  const options = linkName === `${WAY_OUT_PREFIX}0` ? unnamed : rest
+  const options = linkName === `${EGRESS_LINK_PREFIX}0` ? unnamed : rest
   const hasOnlyOurs = Object.keys(options).length === 0 && Object.keys(asObject(settings.DriverOpts)).length > 0
   const DriverOpts = settings.DriverOpts ? { DriverOpts: hasOnlyOurs ? null : options } : {}
   return [[part?.name ?? name, { ...settings, ...DriverOpts, NetworkID }, true]]

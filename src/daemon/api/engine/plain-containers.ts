@@ -19,14 +19,14 @@ import type { AttachmentAccess, NetworkAccess } from '../access/network-access.t
 import { type Call, sendEmpty, sendJsonText, sendText } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
+import { ContainerEgress, publishesOnHost } from './container-egress.ts'
 import { passThrough } from './pass-through.ts'
 import { SpareNameServers } from './spare-name-servers.ts'
-import { publishesOnHost, WaysOut } from './way-out.ts'
 
 type Server = ServerContext<NetworkAccess>
 
 export function plainContainerRoutes(server: Server): readonly Route[] {
-  const ways = new WaysOut(server)
+  const egress = new ContainerEgress(server)
   const spares = new SpareNameServers(server)
   return [
     {
@@ -43,7 +43,7 @@ export function plainContainerRoutes(server: Server): readonly Route[] {
       path: '/networks/{id}/connect',
       action: 'administer',
       object: 'network',
-      handle: (call) => connect(server, ways, call),
+      handle: (call) => connect(server, egress, call),
     },
     {
       place: 'node',
@@ -51,7 +51,7 @@ export function plainContainerRoutes(server: Server): readonly Route[] {
       path: '/networks/{id}/disconnect',
       action: 'administer',
       object: 'network',
-      handle: (call) => disconnect(server, ways, call),
+      handle: (call) => disconnect(server, egress, call),
     },
     {
       place: 'node',
@@ -59,7 +59,7 @@ export function plainContainerRoutes(server: Server): readonly Route[] {
       path: '/containers/{id}/start',
       action: 'administer',
       object: 'container',
-      handle: (call) => start(server, ways, call),
+      handle: (call) => start(server, egress, call),
     },
     {
       place: 'node',
@@ -67,7 +67,7 @@ export function plainContainerRoutes(server: Server): readonly Route[] {
       path: '/containers/{id}/restart',
       action: 'administer',
       object: 'container',
-      handle: (call) => start(server, ways, call),
+      handle: (call) => start(server, egress, call),
     },
   ]
 }
@@ -153,14 +153,14 @@ async function createNamed(
   }
 }
 
-async function connect(server: Server, ways: WaysOut, call: Call): Promise<void> {
-  const answer = await connectToCluster(server, ways, call.id, asObject(parseJson(call.body.toString('utf8'))))
+async function connect(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
+  const answer = await connectToCluster(server, egress, call.id, asObject(parseJson(call.body.toString('utf8'))))
   if (answer) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
 }
 
 /** The engine starts a container that has left all networks on the one that it was created with. There it needs an address again. */
-async function start(server: Server, ways: WaysOut, call: Call): Promise<void> {
+async function start(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
   const container = attachments && (await inspectContainer(server, call.id))
   if (asObject(container?.State).Running === false) await attachments?.prepareStart(asText(container?.Id))
@@ -168,7 +168,7 @@ async function start(server: Server, ways: WaysOut, call: Call): Promise<void> {
   const willStart = asObject(container?.State).Running !== true || call.request.url?.split('?')[0]?.endsWith('/restart')
   const isAlone = Object.keys(asObject(asObject(container?.NetworkSettings).Networks)).length === 0
   const rejoins = willStart && isAlone && isUserDefined(mode)
-  const answer = rejoins ? await connectToCluster(server, ways, mode, { Container: call.id }) : undefined
+  const answer = rejoins ? await connectToCluster(server, egress, mode, { Container: call.id }) : undefined
   if (answer && answer.status !== 200) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
   // The names of the container resolve since `prepareStart`, and the engine has no event for a start that fails.
@@ -180,7 +180,7 @@ async function start(server: Server, ways: WaysOut, call: Call): Promise<void> {
 /** undefined: the cluster has no such network, or the engine no such container */
 async function connectToCluster(
   server: Server,
-  ways: WaysOut,
+  egress: ContainerEgress,
   term: string,
   body: JsonObject,
 ): Promise<EngineAnswer | undefined> {
@@ -200,7 +200,7 @@ async function connectToCluster(
   if (attachments === undefined || first === undefined) return undefined
   let answer: EngineAnswer | undefined
   await withAttachments(attachments, granted, async () => {
-    // `bridge` stands for the networks that the container already has, so that `hold` adds no way out. `ways` decides about that.
+    // `bridge` stands for the networks that the container already has, so that `hold` adds no egress link. `egress` decides about that.
     const own = ['bridge']
     const networks = await attachments.hold(holderOf(granted), wishesOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
@@ -213,7 +213,7 @@ async function connectToCluster(
     if (answer.status !== 200) return false
     let isWhole = false
     try {
-      answer = (await ways.settle(attachments, asText(container?.Id), first.attached.network)) ?? answer
+      answer = (await egress.settle(attachments, asText(container?.Id), first.attached.network)) ?? answer
       isWhole = answer.status === 200
     } finally {
       if (!isWhole) await leave()
@@ -225,7 +225,7 @@ async function connectToCluster(
   return answer
 }
 
-async function disconnect(server: Server, ways: WaysOut, call: Call): Promise<void> {
+async function disconnect(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
   const local = (await localNetwork(server, call.id)) ?? {}
   const part = networkPartOf(local) ?? (local.Id === undefined ? await server.parts.find(call.id) : undefined)
   if (part?.hidden) throw noSuchNetwork(call.id)
@@ -241,7 +241,7 @@ async function disconnect(server: Server, ways: WaysOut, call: Call): Promise<vo
     body,
   )
   const container = answer.status === 200 ? await inspectContainer(server, asText(body.Container)) : undefined
-  const refusal = container && attachments && (await ways.settle(attachments, asText(container.Id)))
+  const refusal = container && attachments && (await egress.settle(attachments, asText(container.Id)))
   if (container && part) await keepOwnName(server, container)
   passOn(call, refusal ?? answer)
 }

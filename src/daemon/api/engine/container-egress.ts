@@ -1,4 +1,4 @@
-// Keeps a plain container's way out in step with its networks. The way out is a hidden network, which also publishes the container's
+// Keeps a plain container's egress link in step with its networks. That link is on a hidden network, which also publishes the container's
 // ports. As Docker's `docker_gwbridge`, it comes with the first overlay that is not internal, and goes with the last.
 
 import type { Network } from '../../../api/objects.ts'
@@ -10,20 +10,20 @@ import { networkPartOf } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import type { ServerContext } from '../server-context.ts'
 
-/** What a network means for the way out. `unknown`: an overlay whose record this node lacks. */
-type Role = 'way out' | 'open overlay' | 'gateway' | 'closed' | 'unknown'
+/** What a network means for egress. `unknown`: an overlay whose record this node lacks. */
+type Role = 'egress' | 'open overlay' | 'gateway' | 'closed' | 'unknown'
 
-/** A way out stays beside a later bridge, so that open connections continue. */
-function wayOutChange(roles: readonly Role[]): 'add' | 'remove' | undefined {
-  if (roles.includes('open overlay')) return roles.includes('way out') || roles.includes('gateway') ? undefined : 'add'
-  return roles.includes('way out') && !roles.includes('unknown') ? 'remove' : undefined
+/** An egress link stays beside a later bridge, so that open connections continue. */
+function egressChange(roles: readonly Role[]): 'add' | 'remove' | undefined {
+  if (roles.includes('open overlay')) return roles.includes('egress') || roles.includes('gateway') ? undefined : 'add'
+  return roles.includes('egress') && !roles.includes('unknown') ? 'remove' : undefined
 }
 
 export function publishesOnHost(host: JsonObject): boolean {
   return Object.keys(asObject(host.PortBindings)).length > 0 || host.PublishAllPorts === true
 }
 
-export class WaysOut {
+export class ContainerEgress {
   readonly #server: ServerContext<NetworkAccess>
   /** by id of the container: its last change; the next one waits for it */
   readonly #turns = new Map<string, Promise<unknown>>()
@@ -55,9 +55,9 @@ export class WaysOut {
       .map(asObject)
       .filter(({ Name }) => names.includes(asText(Name)))
       .map((network) => ({ name: asText(network.Name), role: this.#roleOf(network, joined) }))
-    const change = wayOutChange(networks.map(({ role }) => role))
+    const change = egressChange(networks.map(({ role }) => role))
     if (change === undefined) return undefined
-    const present = networks.find(({ role }) => role === 'way out')
+    const present = networks.find(({ role }) => role === 'egress')
     if (present) return this.#post(`/networks/${present.name}/disconnect`, { Container: id })
     const holder = `way out of ${id}`
     try {
@@ -78,7 +78,7 @@ export class WaysOut {
 
   #roleOf(network: JsonObject, joined: Network | undefined): Role {
     const part = networkPartOf(network)
-    if (part?.hidden) return 'way out'
+    if (part?.hidden) return 'egress'
     if (part === undefined || part.isNodeLocal) return network.Internal === true ? 'closed' : 'gateway'
     const isInternal =
       part.clusterId === joined?.id
