@@ -12,7 +12,7 @@ import { refuseUpgrade } from '../lib/ws-connection.ts'
 import { spliced } from '../worker/node-stream.ts'
 import type { ControlPort } from './control-port.ts'
 
-/** shorter than a worker's patience, so that the worker learns the reason */
+/** shorter than a worker's timeout, so that the worker learns the reason */
 const CONNECT_MS = 1_500
 /** twice as many as the streams that a node serves */
 const MAX_RELAYS_PER_NODE = 256

@@ -46,8 +46,8 @@ export interface Connection {
 
 /** Asks for a connection only if the other node is the leader. A follower then refuses it, unless its version is older. */
 export interface LeaderOnly {
-  /** The time limit once the other machine has answered, if it is above `timeoutMs`: the leader may have a queue. */
-  readonly patienceMs: number
+  /** The time limit once the other machine has answered, if it is above the dial's own: the leader may have a queue. */
+  readonly timeoutMs: number
 }
 
 /** The other node's decision on such a connection. */

@@ -106,7 +106,7 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
     const onAbort = () => fail(aborted(signal))
     const giveUp = () => fail(timedOut(address, socket.connecting))
     const waitInQueue = () => {
-      const leftMs = (leaderOnly?.patienceMs ?? 0) - timeoutMs
+      const leftMs = (leaderOnly?.timeoutMs ?? 0) - timeoutMs
       if (socket.connecting || leftMs <= 0) giveUp()
       else timer = clock.setTimer(leftMs, giveUp)
     }

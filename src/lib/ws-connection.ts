@@ -164,7 +164,7 @@ export class WsDialer implements Dialer {
       throw error
     })
     // The wait in the leader's queue does not count, or the handshake that it has just paid for might be thrown away.
-    const leftMs = leaderOnly ? Math.max(timeoutMs, leaderOnly.patienceMs) : deadlineMs - this.#clock.nowMs()
+    const leftMs = leaderOnly ? Math.max(timeoutMs, leaderOnly.timeoutMs) : deadlineMs - this.#clock.nowMs()
     return this.#upgrade(socket, peer, options, Math.max(leftMs, 0))
   }
 

@@ -27,7 +27,7 @@ const PAUSE_MS = { first: 50, max: 3_000 } as const
 const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
 const GROWTH = 1.4
 /** No wait may use up the time after which the node counts as down. */
-const SHARE_OF_RETURN = { pause: 0.4, patience: 0.8 } as const
+const SHARE_OF_RETURN = { pause: 0.4, timeout: 0.8 } as const
 /**
  * The worker follows this many redirects in a row without a delay. It delays further ones, because they mean that the
  * managers disagree about the leader.
@@ -37,7 +37,7 @@ const ROUNDS_PER_QUESTION = 4
 /** Later rounds rely on no call, because a standby connection may have broken unnoticed. */
 const TRUSTING_ROUNDS = 2
 /** The worker waits this long in the leader's queue for each node that may stand before it. */
-const PATIENCE_MS_PER_NODE = 10
+const TIMEOUT_MS_PER_NODE = 10
 
 export class ManagerPicker {
   readonly #random: Random
@@ -52,7 +52,7 @@ export class ManagerPicker {
   #reached: ManagerAddress | undefined
   #attempts = 0
   #rounds = 0
-  #patienceMs = 0
+  #timeoutMs = 0
   #pausesMs: { readonly first: number; readonly max: number } = PAUSE_MS
   #redirects = 0
   #avoid = ''
@@ -69,8 +69,8 @@ export class ManagerPicker {
   }
 
   /** How long a leader with many workers may take for an answer. */
-  get patienceMs(): number {
-    return this.#patienceMs
+  get timeoutMs(): number {
+    return this.#timeoutMs
   }
 
   /** An empty list is ignored: a worker that knows no manager could never connect again. */
@@ -109,7 +109,7 @@ export class ManagerPicker {
    */
   connected(nodes = 0, periodMs = 0): void {
     const leftMs = returnMs(periodMs)
-    this.#patienceMs = Math.min(leftMs * SHARE_OF_RETURN.patience, nodes * PATIENCE_MS_PER_NODE)
+    this.#timeoutMs = Math.min(leftMs * SHARE_OF_RETURN.timeout, nodes * TIMEOUT_MS_PER_NODE)
     this.#pausesMs = {
       first: Math.max(PAUSE_MS.first, nodes * PAUSE_MS_PER_NODE.first),
       max: Math.min(leftMs * SHARE_OF_RETURN.pause, Math.max(PAUSE_MS.max, nodes * PAUSE_MS_PER_NODE.max)),
@@ -158,7 +158,7 @@ export class ManagerPicker {
     const manager = this.#take(callers)
     if (!manager) return undefined
     if (this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy: false }
-    const leaderOnly = { patienceMs: this.#patienceMs }
+    const leaderOnly = { timeoutMs: this.#timeoutMs }
     return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy: false, leaderOnly }
   }
 

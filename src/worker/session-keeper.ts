@@ -143,7 +143,7 @@ export class SessionKeeper {
       clock,
       hello: { ...listener.onConnected(), runId: this.#runId },
       runsMs: () => realClock(clock).nowMs() - this.#startMs,
-      patienceMs: picker.patienceMs,
+      welcomeTimeoutMs: picker.timeoutMs,
       goodbye,
       isFenced,
       wouldBeCalled: () => this.#standbys.isComplete,

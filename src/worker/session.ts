@@ -45,7 +45,7 @@ export interface SessionOptions {
   readonly hello: Extract<WorkerMessage, { kind: 'hello' }>
   readonly contact: Pick<LeaderContact, 'sent'>
   /** how long a leader with many workers may take for its welcome */
-  readonly patienceMs?: number | undefined
+  readonly welcomeTimeoutMs?: number | undefined
   /** time since the start of the worker */
   readonly runsMs: () => number
   /** whether a task of this node stops without a leader */
@@ -120,11 +120,11 @@ export class Session {
 
   /** Runs until the session ends. If `signal` aborts, the worker says goodbye to the manager and the session ends. */
   async run(signal: AbortSignal): Promise<SessionEnd> {
-    const { connection, hello, patienceMs = 0 } = this.#options
+    const { connection, hello, welcomeTimeoutMs = 0 } = this.#options
     const leave = () => this.#leave()
     connection.listen({ onMessage: (bytes) => this.#receive(bytes), onClose: (info) => this.#closed(info) })
     this.send(hello)
-    this.#expectWithin(Math.max(WELCOME_TIMEOUT_MS, patienceMs))
+    this.#expectWithin(Math.max(WELCOME_TIMEOUT_MS, welcomeTimeoutMs))
     if (signal.aborted) leave()
     else signal.addEventListener('abort', leave, { once: true })
     const end = await this.#ended

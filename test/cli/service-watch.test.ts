@@ -5,7 +5,7 @@ import { ServiceWatch, type Stage, type WatchOptions } from '../../src/api/conve
 import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { latestOfSlot } from '../../src/cli/commands/service/logs.ts'
-import { PatientReader } from '../../src/cli/docker/patient-reader.ts'
+import { RetryingReader } from '../../src/cli/docker/retrying-reader.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 const SECOND_NS = 1e9
@@ -349,7 +349,7 @@ t.test('tasks that never become healthy get a hint, also from Docker', async (t)
 
 t.test('the time in which the daemon stands still does not count', async (t) => {
   const clock = new VirtualClock()
-  const reader = new PatientReader(clock)
+  const reader = new RetryingReader(clock)
   const startMs = reader.nowMs()
   await reader.read(() => clock.advance(40_000))
   t.equal(reader.nowMs() - startMs, 5_000)

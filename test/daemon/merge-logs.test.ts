@@ -25,7 +25,7 @@ async function merged(clock: VirtualClock, logs: readonly Log[], options: Partia
   const all = async () => {
     for await (const chunk of mergeLogs(logs, {
       clock,
-      patienceMs: 1_000,
+      timeoutMs: 1_000,
       openingMax: 8,
       liveFromUs: Infinity,
       ...options,
@@ -94,7 +94,7 @@ t.test('a long log is read only as far as the others have come, and is closed wi
       isClosed = true
     }
   }
-  const options = { clock, patienceMs: 1_000, openingMax: 8, liveFromUs: Infinity }
+  const options = { clock, timeoutMs: 1_000, openingMax: 8, liveFromUs: Infinity }
   const reader = mergeLogs([endless, logOf(clock, 500, [line(1)], 500)], options)[Symbol.asyncIterator]()
   t.equal(String((await clock.wait(reader.next(), 600)).value), '1\n')
   t.equal(read, 65, 'KiB')

@@ -14,10 +14,10 @@ enterOwnNetwork()
 t.setTimeout(300_000)
 
 /** After this timeout the proxy asks for the body by itself, so on a busy machine "Expect refused" would get a 100. */
-const withPatience = (config: string): string => config.replace(/(?<="expect_continue_timeout":")[1-9]\w+/g, '1h')
+const withLongerTimeouts = (config: string): string => config.replace(/(?<="expect_continue_timeout":")[1-9]\w+/g, '1h')
 
 soakTest('the proxy differs from Traefik only in the known ways', { timeout: 300_000 }, async (t) => {
-  const { tasks, serve, isOld } = await realProxy(t, undefined, { edit: withPatience })
+  const { tasks, serve, isOld } = await realProxy(t, undefined, { edit: withLongerTimeouts })
   for (const name of Object.keys(SERVICES)) tasks.addresses.set(name, [APPLICATION.address])
   t.same(await serve(SERVICES), [], 'all labels are translated')
   const lines = differingLines(readRecording(), await observe())

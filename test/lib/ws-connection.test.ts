@@ -440,7 +440,7 @@ t.test('the gate decides only on dials for the leader, before their handshake', 
   const server = await serve(t, manager, {}, (decided) => decided(answers.shift() ?? false))
   const dialer = new WsDialer({ credentials: () => worker, clock })
   const plain = { address: server.address, path: '/raft', timeoutMs: TIMEOUT_MS }
-  const forLeader = { ...plain, leaderOnly: { patienceMs: 0 } }
+  const forLeader = { ...plain, leaderOnly: { timeoutMs: 0 } }
   await t.rejects(dialer.dial(forLeader), { code: 'CONNECTION_REFUSED', retryable: true })
   t.equal(server.sockets.length, 0)
   await dialer.dial(forLeader)
@@ -448,13 +448,13 @@ t.test('the gate decides only on dials for the leader, before their handshake', 
   t.equal(server.sockets.length, 2)
 })
 
-t.test("a dial waits in the leader's queue beyond its time limit, as long as its patience", async (t) => {
+t.test("a dial waits in the leader's queue beyond its time limit, up to the timeout for leaders", async (t) => {
   const virtual = new VirtualClock()
   const queue = new EventEmitter()
   const server = await serve(t, manager, {}, (decided) => queue.emit('waits', decided))
   const dialer = new WsDialer({ credentials: () => worker, clock: virtual })
   const admittedAfter = async (waitMs: number): Promise<Connection> => {
-    const leaderOnly = { patienceMs: 8000 }
+    const leaderOnly = { timeoutMs: 8000 }
     const dialed = dialer.dial({ address: server.address, path: '/raft', timeoutMs: 2000, leaderOnly })
     dialed.catch(() => {}) // it may fail before the caller has it
     const [decided] = await once(queue, 'waits')

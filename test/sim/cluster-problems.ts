@@ -17,7 +17,7 @@ import type { Client } from './cluster-client.ts'
 import { isSound } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
-/** longer than every patience, and than a mended mishap is shown */
+/** longer than every timeout, and than a mended mishap is shown */
 const LATER_MS = 2 * 3_600_000
 
 /** less than the minute for which a task has to run to end a crash loop */

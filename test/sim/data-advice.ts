@@ -13,7 +13,7 @@ import type { DataCommands } from './data-commands.ts'
 import { choicesIn } from './data-divergences.ts'
 
 /** How long the operator lets the cluster act on the last command before they believe its advice. */
-const PATIENCE_MS = 8_000
+const TIMEOUT_MS = 8_000
 /** Giving data up cannot be undone, so it comes last. */
 const GIVE_UP_AFTER_MS = 40_000
 
@@ -58,7 +58,7 @@ export class DataAdvice {
     if (operation) {
       this.#actedMs = nowMs
       this.#give(leader, operation)
-    } else if (calmMs >= PATIENCE_MS && nowMs - this.#checkedMs >= PATIENCE_MS) {
+    } else if (calmMs >= TIMEOUT_MS && nowMs - this.#checkedMs >= TIMEOUT_MS) {
       this.#checkedMs = nowMs
       this.#give(leader, this.#commands.check())
     }

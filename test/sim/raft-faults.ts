@@ -72,7 +72,7 @@ export function provoke(broken: BrokenRule): Partial<Profile> {
     diskStallRate: 0,
     applyMs: 0,
     thinkMs: 200,
-    patienceMs: 1_000,
+    timeoutMs: 1_000,
     limits: { maxMessageBytes: 1 },
   }
   switch (broken) {

@@ -37,7 +37,7 @@ export interface Profile {
   readonly clients: number
   /** longest pause of a client between two operations, and its time limit for an answer */
   readonly thinkMs: number
-  readonly patienceMs: number
+  readonly timeoutMs: number
   readonly limits: Partial<CoreLimits>
 }
 
@@ -71,7 +71,7 @@ export function drawProfile(random: SeededRandom): Profile {
     keys: 1 + random.below(4),
     clients: 2 + random.below(6),
     thinkMs: between(20, 1_000),
-    patienceMs: between(500, 5_000),
+    timeoutMs: between(500, 5_000),
     limits: {
       heartbeatTicks: 1 + random.below(3),
       startWaitTicks: 30,

@@ -244,7 +244,7 @@ class Simulation {
 
   /** Starts a client's next operation. If an answer does not arrive in time, the client stops waiting for it. */
   #clientLater(): void {
-    const { thinkMs, patienceMs, keys } = this.#profile
+    const { thinkMs, timeoutMs, keys } = this.#profile
     this.#events.after(this.#random.float() * thinkMs, () => {
       if (this.#healed) return
       const member = this.#pick(this.#upMembers())
@@ -255,7 +255,7 @@ class Simulation {
       const key = `k${this.#random.below(keys)}`
       const next = () => this.#events.after(0, () => this.#clientLater())
       const operation = this.#requests.get(member.id)!.perform(key, this.#drawOperation(), next)
-      this.#events.after(patienceMs, () => {
+      this.#events.after(timeoutMs, () => {
         if (operation.abandoned || operation.returned !== Infinity) return
         operation.abandoned = true
         this.#clientLater()

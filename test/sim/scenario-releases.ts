@@ -9,7 +9,7 @@ import { completes, type Program } from './cluster-programs.ts'
 import { STACK } from './cluster-release-watch.ts'
 import { migrationSpec } from './cluster-releases.ts'
 import { ClusterViolation } from './cluster-violation.ts'
-import { PATIENCE_MS, type Stage } from './scenario-stage.ts'
+import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 export const RELEASE_SCENARIOS = {
   async 'automatic rollback during a migration'(stage: Stage): Promise<void> {
@@ -31,7 +31,7 @@ export const RELEASE_SCENARIOS = {
     const { machine, task } = await beginMigration(stage)
     await stage.cutOff(machine, async () => {
       const isDown = (): boolean => stage.view.get('node', task.nodeId)?.status.state === 'down'
-      await stage.cluster.until(isDown, PATIENCE_MS, 'the node counts as down')
+      await stage.cluster.until(isDown, TIMEOUT_MS, 'the node counts as down')
       await stage.cluster.advance(2_000)
       await deploy(stage, migrated(stage, 'once'))
       await stage.cluster.advance(15_000)
@@ -112,12 +112,12 @@ function deploy(stage: Stage, specs: readonly ServiceSpec[]): Promise<void> {
 async function beginMigration(stage: Stage): Promise<Run> {
   await deploy(stage, migrated(stage, 'lengthy'))
   const find = (): Run | undefined => stage.client.running().find(({ task }) => completes(task.spec))
-  await stage.cluster.until(() => find() !== undefined, PATIENCE_MS, 'the migration starts')
+  await stage.cluster.until(() => find() !== undefined, TIMEOUT_MS, 'the migration starts')
   await stage.cluster.advance(1_000)
   return find()!
 }
 
 function expectLive(stage: Stage): Promise<void> {
   const isLive = (): boolean => stage.view.releasesOf(STACK).at(-1)?.state === 'live'
-  return stage.expect('a good change succeeds', 'the release is live', PATIENCE_MS, isLive)
+  return stage.expect('a good change succeeds', 'the release is live', TIMEOUT_MS, isLive)
 }

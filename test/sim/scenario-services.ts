@@ -10,7 +10,7 @@ import { registryChange } from './cluster-disruptions.ts'
 import { rebalancing } from './cluster-operator.ts'
 import { PICKY_HOST } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
-import { PATIENCE_MS, SECOND_NS, type Stage } from './scenario-stage.ts'
+import { SECOND_NS, type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const ON_ONE_HOST = { Constraints: [`node.hostname==${PICKY_HOST}`] }
 
@@ -51,14 +51,14 @@ export const SERVICE_SCENARIOS = {
     const node = await establishOnOneNode(stage)
     await stage.changeNodes([node], { Availability: 'drain' })
     const hasLeft = (): boolean => stage.client.running().every(({ task }) => task.nodeId !== node.id)
-    await stage.expect('a good change succeeds', 'web has moved', PATIENCE_MS, () => hasLeft() && stage.isWhole('web'))
+    await stage.expect('a good change succeeds', 'web has moved', TIMEOUT_MS, () => hasLeft() && stage.isWhole('web'))
   },
 
   async rebalancing(stage: Stage): Promise<void> {
     await establishOnOneNode(stage)
     await stage.ask(rebalancing('web', { Services: [stage.service('web').id] }))
     const isOver = (): boolean => (stage.service('web').rebalance?.state ?? 'completed') === 'completed'
-    await stage.expect('a good change succeeds', 'web is spread', PATIENCE_MS, () => isOver() && stage.isWhole('web'))
+    await stage.expect('a good change succeeds', 'web is spread', TIMEOUT_MS, () => isOver() && stage.isWhole('web'))
   },
 
   /** The only node that can run the task is the scheduler's last choice. */
@@ -85,7 +85,7 @@ export const SERVICE_SCENARIOS = {
   async 'deployment in a crash loop'(stage: Stage): Promise<void> {
     await stage.create(stage.spec('web', 'dying', 1))
     const loops = (): boolean => stage.client.crashLoop(stage.service('web'), () => true, Infinity) !== undefined
-    await stage.cluster.until(() => loops() && stage.isWhole('web'), PATIENCE_MS, 'web runs in its crash loop')
+    await stage.cluster.until(() => loops() && stage.isWhole('web'), TIMEOUT_MS, 'web runs in its crash loop')
     await stage.update('web', {})
     await stage.exit('web')
   },

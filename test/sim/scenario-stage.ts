@@ -27,7 +27,7 @@ export interface StageOptions {
 
 export const SECOND_NS = 1e9
 /** for whatever has no time limit of its own */
-export const PATIENCE_MS = 240_000
+export const TIMEOUT_MS = 240_000
 
 export class Stage {
   readonly cluster: SimulatedCluster
@@ -80,7 +80,7 @@ export class Stage {
 
   async ask(command: Command | Operation): Promise<void> {
     const { cluster } = this
-    await cluster.until(() => cluster.leader() !== undefined, PATIENCE_MS, 'a manager leads')
+    await cluster.until(() => cluster.leader() !== undefined, TIMEOUT_MS, 'a manager leads')
     const operation: Operation = { scope: { kind: 'other' }, ...command }
     await cluster.settled(this.#options.ask(cluster.leader()!, operation), command.text)
   }
@@ -135,7 +135,7 @@ export class Stage {
   /** Waits as the last command for the service does. */
   async exit(name: string): Promise<Exit> {
     const { waits } = this.#options
-    await this.cluster.until(() => waits.exitOf(name) !== undefined, PATIENCE_MS, `the wait for ${name} ends`)
+    await this.cluster.until(() => waits.exitOf(name) !== undefined, TIMEOUT_MS, `the wait for ${name} ends`)
     return waits.exitOf(name)!
   }
 
@@ -197,6 +197,6 @@ export class Stage {
       await this.ask({ text: `remove network ${spec.Name}`, perform: (context) => removeNetwork(context, id) })
     const changed = this.view.list('node').filter(({ spec }) => spec.Availability !== 'active' || spec.Labels?.zone)
     await this.changeNodes(changed, { Availability: 'active', Labels: {} })
-    await cluster.until(() => this.view.list('task').length === 0, PATIENCE_MS, 'the tasks of the scenario are gone')
+    await cluster.until(() => this.view.list('task').length === 0, TIMEOUT_MS, 'the tasks of the scenario are gone')
   }
 }

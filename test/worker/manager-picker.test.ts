@@ -24,7 +24,7 @@ t.test('three rounds ask only for the leader and pause once; the fourth also acc
   picker.connected(300)
   const attempts = Array.from({ length: 9 }, () => picker.next())
   t.strictSame(
-    attempts.map((attempt) => attempt?.leaderOnly?.patienceMs),
+    attempts.map((attempt) => attempt?.leaderOnly?.timeoutMs),
     [3000, 3000, 3000, 3000, 3000, 3000, undefined, undefined, 3000],
   )
   t.strictSame(
@@ -32,11 +32,11 @@ t.test('three rounds ask only for the leader and pause once; the fourth also acc
     [false, true, false, true, false, true, false, false, false],
   )
   picker.connected(5000)
-  t.equal(picker.next()?.leaderOnly?.patienceMs, 8000, 'less than the time after which a node counts as down')
+  t.equal(picker.next()?.leaderOnly?.timeoutMs, 8000, 'less than the time after which a node counts as down')
 })
 
-t.test('pauses and patience grow with the cluster, within the time that the leader waits', async (t) => {
-  for (const [nodes, periodMs, firstMs, longestMs, patienceMs] of [
+t.test('pauses and timeouts grow with the cluster, within the time that the leader waits', async (t) => {
+  for (const [nodes, periodMs, firstMs, longestMs, timeoutMs] of [
     [5, 5_000, 50, 3_000, 50],
     [5_000, 5_000, 4_000, 4_000, 8_000],
     [5_000, 30_000, 5_000, 12_000, 24_000],
@@ -47,7 +47,7 @@ t.test('pauses and patience grow with the cluster, within the time that the lead
     const isAbout = (delayMs: number, mostMs: number): boolean => delayMs >= mostMs / 2 && delayMs <= mostMs
     t.ok(isAbout(first!.delayMs, firstMs))
     t.ok(later.slice(20).every(({ delayMs }) => isAbout(delayMs, longestMs)))
-    t.equal(first!.leaderOnly?.patienceMs, patienceMs)
+    t.equal(first!.leaderOnly?.timeoutMs, timeoutMs)
   }
 })
 

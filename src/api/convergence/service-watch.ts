@@ -33,7 +33,7 @@ import { errorLine, slotTask } from './slot-task.ts'
  * How long a command waits for a node, port or address for the tasks. The service's stop grace period is added to this time,
  * because old tasks may still occupy the nodes while they stop.
  */
-const PLACEMENT_PATIENCE_MS = 30_000
+const PLACEMENT_TIMEOUT_MS = 30_000
 const DEFAULT_GRACE_NS = 10e9
 /** A new global service gets its first task within this time. If it has no task then, no node fits. */
 const FIRST_TASKS_MS = 2_000
@@ -188,7 +188,7 @@ export class ServiceWatch {
     if (service.JobStatus && live.some(({ Status }) => Status.State === 'running')) return undefined
     const held = updateWait(service)
     const isStarting = held !== undefined || live.some(({ Status }) => Status.State !== 'running')
-    const limitMs = (isStarting ? STANDSTILL_MS : PLACEMENT_PATIENCE_MS) + plannedPauseMs(service)
+    const limitMs = (isStarting ? STANDSTILL_MS : PLACEMENT_TIMEOUT_MS) + plannedPauseMs(service)
     if (lastedMs < limitMs) return undefined
     const unready = stage.kind === 'coming' && stage.wait?.For === 'readiness' ? stage.why : ''
     const why =
@@ -299,7 +299,7 @@ export class ServiceWatch {
       return { kind: 'coming', ...waits[0], why: held?.reason ?? waits[0]?.why ?? problemOf(tasks) }
     }
     this.#unplacedSinceMs ??= nowMs
-    if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_PATIENCE_MS + graceMs(service)) {
+    if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_TIMEOUT_MS + graceMs(service)) {
       return { kind: 'coming', ...lack }
     }
     const when = lack.wait.For === 'node' ? 'a node fits' : 'they can'

@@ -8,7 +8,7 @@ import { poll } from '../../lib/poll.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { Context } from '../command.ts'
 import { DaemonError } from '../docker/client.ts'
-import { PatientReader } from '../docker/patient-reader.ts'
+import { RetryingReader } from '../docker/retrying-reader.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 import { frames, STDERR } from '../output/frames.ts'
@@ -73,7 +73,7 @@ async function endOfRun(
   onLog: (log: RunLogJson) => void,
 ): Promise<RunJson> {
   const interrupted = context.interrupted()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const standstill = new Standstill()
   const goesOn = `run ${number} goes on: \`${PROGRAM} job history ${job}\` shows how it ends`
   let told = ''

@@ -15,7 +15,7 @@ const LINES = 10
 const LINE_CHARACTERS = 500
 const MOST_BYTES = 1024 * 1024
 /** The task's node may be the very thing that has failed. */
-const PATIENCE_MS = 5_000
+const TIMEOUT_MS = 5_000
 /** One cause often fails many services. */
 export const MOST_TASKS = 3
 
@@ -66,7 +66,7 @@ async function read(context: Context, id: string): Promise<Found> {
   const path = `/tasks/${encodeURIComponent(id)}`
   const late = new AbortController()
   const { signal } = late
-  const timer = context.clock.setTimer(PATIENCE_MS, () => late.abort())
+  const timer = context.clock.setTimer(TIMEOUT_MS, () => late.abort())
   const chunks: Buffer[] = []
   let task: TaskJson | undefined
   try {

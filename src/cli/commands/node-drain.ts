@@ -4,7 +4,7 @@ import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds }
 import { poll } from '../../lib/poll.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { Context } from '../command.ts'
-import { PatientReader } from '../docker/patient-reader.ts'
+import { RetryingReader } from '../docker/retrying-reader.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
@@ -16,7 +16,7 @@ const POLL_MS = 200
 /** @param name the node as the user has named it @throws {CliError} with the cause if the drain cannot end */
 export async function followDrain(context: Context, nodeId: string, name: string): Promise<void> {
   const client = await context.client()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const display = new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
   const read = (): Promise<DrainJson> =>

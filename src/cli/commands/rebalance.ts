@@ -7,7 +7,7 @@ import { poll } from '../../lib/poll.ts'
 import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { reference } from '../docker/node-names.ts'
-import { PatientReader } from '../docker/patient-reader.ts'
+import { RetryingReader } from '../docker/retrying-reader.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flag } from '../line/flag.ts'
 import { type Flags, formatFlag, switchType, uintType } from '../line/flags.ts'
@@ -128,7 +128,7 @@ async function follow(context: Context, client: ApiClient, plan: RebalancePlanJs
   const interrupted = context.interrupted()
   const begun = new Set(plan.Begun)
   const names = [...new Set(plan.Moves.map(({ Service }) => Service))]
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const all = await reader.read(() => client.json<RebalanceStatusJson[]>('GET', PATH))
     const runs = all?.filter(({ ServiceID }) => begun.has(ServiceID))

@@ -4,7 +4,7 @@ import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
 import { poll } from '../../lib/poll.ts'
 import { STANDSTILL_MS, standstillText } from '../../lib/standstill.ts'
 import type { Command, Context } from '../command.ts'
-import { PatientReader } from '../docker/patient-reader.ts'
+import { RetryingReader } from '../docker/retrying-reader.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
 
@@ -21,7 +21,7 @@ async function run(context: Context, _flags: Flags, [operand = '']: readonly str
 async function renewed(context: Context, host: string): Promise<CertificateJson> {
   const { clock } = context
   const client = await context.client()
-  const reader = new PatientReader(clock)
+  const reader = new RetryingReader(clock)
   const interrupted = context.interrupted()
   const told = new Set<string>()
   const renewed = await poll(clock, { everyMs: POLL_MS, withinMs: STANDSTILL_MS, signal: interrupted }, async () => {

@@ -16,7 +16,7 @@ import { type SecretDrivers, secretRequest } from './secret-request.ts'
 import { Turnstile } from './turnstile.ts'
 
 /** How long the leader repeats a request to a driver that does not answer. Meanwhile the task stays in PREPARING. */
-const PATIENCE_MS = 20_000
+const TIMEOUT_MS = 20_000
 const PAUSE_MS = { first: 500, max: 4_000 }
 const WRITE_AGAIN_MS = 1_000
 /** parallel requests to one driver */
@@ -121,7 +121,7 @@ export class DriverSecrets {
   async #ask({ secretId, taskId }: Entry, signal: AbortSignal): Promise<Uint8Array> {
     const { view, drivers, clock } = this.#options
     if (!drivers) throw new CodedError('SECRET_DRIVER', 'this manager has no plugins')
-    const deadlineMs = clock.nowMs() + PATIENCE_MS
+    const deadlineMs = clock.nowMs() + TIMEOUT_MS
     for (let retries = 0; ; retries++) {
       const pauseMs = backoffMs(PAUSE_MS, retries)
       const secret = view.get('secret', secretId)

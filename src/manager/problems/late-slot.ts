@@ -24,11 +24,11 @@ export interface LateSlot {
 }
 
 /** for a task that no node takes */
-export const STALLED_PATIENCE_MS = 30_000
+export const STALLED_TIMEOUT_MS = 30_000
 /** for a task on its way: its image is pulled, its health check has not passed yet, its dependencies start */
-export const STARTING_PATIENCE_MS = 5 * 60_000
+export const STARTING_TIMEOUT_MS = 5 * 60_000
 
-/** @param isStillListed the service was short of replicas at the last look, so no new attempt gets patience */
+/** @param isStillListed the service was short of replicas at the last look, so no new attempt gets a new timeout */
 export function lateSlot(
   view: StoreView,
   service: Service,
@@ -51,7 +51,7 @@ export function lateSlot(
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
   const isMisdated = isFromTheFuture(parseTime(first.meta.createdAt), nowMs)
   const waitedMs = isMisdated ? Infinity : nowMs - Math.max(parseTime(since), parseTime(placedAt))
-  if (waitedMs < STALLED_PATIENCE_MS || waitedMs < patienceMs(view, service, task, nowMs)) return undefined
+  if (waitedMs < STALLED_TIMEOUT_MS || waitedMs < timeoutMs(view, service, task, nowMs)) return undefined
   return { since, cause }
 }
 
@@ -59,7 +59,7 @@ function predecessorOf(view: StoreView, task: Task): Task | undefined {
   return view.get('task', task.origin?.predecessorId ?? '')
 }
 
-/** Attempts that fail at their start, or are replaced before they serve, do not renew the patience. */
+/** Attempts that fail at their start, or are replaced before they serve, do not restart the timeout. */
 function firstAttempt(view: StoreView, task: Task): Task {
   const before = predecessorOf(view, task)
   return before && ((task.failures && before.failures) || wasDown(before)) ? firstAttempt(view, before) : task
@@ -72,10 +72,10 @@ function hadGivenUp(service: Service, { tasks }: JudgedSlot, before: Task | unde
   return !isRestarted && !shouldRestart(service, before, tasks)
 }
 
-function patienceMs(view: StoreView, service: Service, task: Task, nowMs: number): number {
+function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number): number {
   const { StartPeriod = 0 } = task.spec.ContainerSpec?.Healthcheck ?? {}
-  const startingMs = STARTING_PATIENCE_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + stopGraceMs(task.spec)
-  if (isUnallocated(service, task)) return STALLED_PATIENCE_MS
+  const startingMs = STARTING_TIMEOUT_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + stopGraceMs(task.spec)
+  if (isUnallocated(service, task)) return STALLED_TIMEOUT_MS
   const wait = taskWait(task, nowMs)?.For
   if (wait === 'readiness') return parseTime(task.meta.createdAt) + StartPeriod / 1e6 - parseTime(task.meta.updatedAt)
   if (wait !== 'node' && wait !== 'volume' && wait !== 'volume-move') return startingMs
@@ -84,7 +84,7 @@ function patienceMs(view: StoreView, service: Service, task: Task, nowMs: number
   // The predecessor may hold the port or the memory that the task needs.
   const before = predecessorOf(view, task)
   const isHeldUp = before !== undefined && mayRun(before) && view.get('node', before.nodeId)?.status.state === 'ready'
-  return isHeldUp ? startingMs : STALLED_PATIENCE_MS
+  return isHeldUp ? startingMs : STALLED_TIMEOUT_MS
 }
 
 function isUnallocated({ problem }: Service, { status }: Task): boolean {

@@ -12,7 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { restartSettings } from '../tasks/service-settings.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { loopText } from './failure-text.ts'
-import { type LateSlot, lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
+import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 import { type CrashLoop, isShortLived, type JudgedSlot } from './slot-conditions.ts'
@@ -96,8 +96,8 @@ function mayBeOneShot(task: Task): boolean {
 
 function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSlot | undefined {
   const { problem, meta } = service
-  const patienceMs = problem ? STALLED_PATIENCE_MS : STARTING_PATIENCE_MS
-  if (lacking.length > 0 || ageMs(parseTime(meta.updatedAt), nowMs) < patienceMs) return undefined
+  const timeoutMs = problem ? STALLED_TIMEOUT_MS : STARTING_TIMEOUT_MS
+  if (lacking.length > 0 || ageMs(parseTime(meta.updatedAt), nowMs) < timeoutMs) return undefined
   return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
 }
 
@@ -121,7 +121,7 @@ function notListening(view: StoreView, { id, spec }: Service): Finding | undefin
 }
 
 export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {
-  if (!problem || ageMs(parseTime(problem.since), nowMs) < STALLED_PATIENCE_MS) return undefined
+  if (!problem || ageMs(parseTime(problem.since), nowMs) < STALLED_TIMEOUT_MS) return undefined
   return {
     Kind: 'service-stuck',
     Severity: 'warning',

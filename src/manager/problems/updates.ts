@@ -13,16 +13,16 @@ import type { StoreView } from '../store/types.ts'
 import { newest } from '../tasks/slots.ts'
 import { isPaused, isUnderWay } from '../tasks/update-run.ts'
 import { failureText } from './failure-text.ts'
-import { STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
+import { STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { command, type Finding, isRecent, ofService } from './problem.ts'
 
 /** A pull and a restart take their time, as the start of any task does. */
 const WAITS = {
-  node: { what: 'a node', patienceMs: STALLED_PATIENCE_MS, remedy: 'Make room for the new tasks' },
-  image: { what: 'its image', patienceMs: STARTING_PATIENCE_MS, remedy: 'Check that the nodes can pull the image' },
+  node: { what: 'a node', timeoutMs: STALLED_TIMEOUT_MS, remedy: 'Make room for the new tasks' },
+  image: { what: 'its image', timeoutMs: STARTING_TIMEOUT_MS, remedy: 'Check that the nodes can pull the image' },
   'new-task': {
     what: 'a new task that is down',
-    patienceMs: STARTING_PATIENCE_MS,
+    timeoutMs: STARTING_TIMEOUT_MS,
     remedy: 'Remove the cause of its failure',
   },
 } as const
@@ -76,8 +76,8 @@ function waiting(view: StoreView, service: Service, nowMs: number): Finding | un
     updateProgress,
   } = service
   const since = isUnderWay(updateStatus?.State) ? updateProgress?.waitsSince : undefined
-  const { what, patienceMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
-  if (since === undefined || ageMs(parseTime(since), nowMs) < patienceMs) return undefined
+  const { what, timeoutMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
+  if (since === undefined || ageMs(parseTime(since), nowMs) < timeoutMs) return undefined
   const task = newest(view.tasksOfService(id).filter(awaitsNode))
   return {
     Kind: 'service-stuck',

@@ -14,7 +14,7 @@ import { isLost, settingsOf } from '../volumes/volume-users.ts'
 import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 
 /** A copy is tried again soon, and its target may only be restarting. */
-const COPY_PATIENCE_MS = 2 * 60_000
+const COPY_TIMEOUT_MS = 2 * 60_000
 
 export function volumesInTrouble(view: StoreView, nowMs: number): readonly ProblemJson[] {
   return view.list('volume').flatMap((volume) => {
@@ -72,10 +72,10 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
   const { copies: wanted, everyMs } = settingsOf(view, [volume])
   // The user has seen the failure of a copy that he has asked for by hand.
   if (wanted === 0) return undefined
-  if (problem.nodeId === '') return ageMs(parseTime(problem.at), nowMs) > COPY_PATIENCE_MS ? problem.at : undefined
+  if (problem.nodeId === '') return ageMs(parseTime(problem.at), nowMs) > COPY_TIMEOUT_MS ? problem.at : undefined
   const last = copies.find(({ nodeId }) => nodeId === problem.nodeId)
   const since = last?.takenAt ?? meta.createdAt
-  return ageMs(parseTime(since), nowMs) > (last ? everyMs : 0) + COPY_PATIENCE_MS ? since : undefined
+  return ageMs(parseTime(since), nowMs) > (last ? everyMs : 0) + COPY_TIMEOUT_MS ? since : undefined
 }
 
 /** Nothing repeats a user's move, and its failure stays in the record. */

@@ -13,7 +13,7 @@ import { nodeName } from '../volumes/volume-texts.ts'
 import { revisionsIn } from './history.ts'
 
 /** A node that was only cut off for a moment reports the end of its migration within this time. */
-const LOST_NODE_PATIENCE_MS = 60_000
+const LOST_NODE_TIMEOUT_MS = 60_000
 
 /**
  * Why the step must not remove the service or run it again yet; undefined if it may. A rollback may give it its old spec at once, because
@@ -54,8 +54,7 @@ export function migrationStage(
   const nodes = runsOf(view, service).flatMap(({ nodeId }) => view.get('node', nodeId) ?? [])
   const lost = nodes.find(
     (node) =>
-      isDown(node) &&
-      endOfWait(parseTime(node.downSince || node.meta.updatedAt), LOST_NODE_PATIENCE_MS, nowMs) <= nowMs,
+      isDown(node) && endOfWait(parseTime(node.downSince || node.meta.updatedAt), LOST_NODE_TIMEOUT_MS, nowMs) <= nowMs,
   )
   if (lost) {
     const name = nodeName(view, lost.id)

@@ -14,7 +14,7 @@ import { restartSettings } from './service-settings.ts'
 /** When a task has run for this long, earlier failures in its slot no longer count. */
 export const RECOVERED_AFTER_MS = 60_000
 /** Up to this many failures in a row, the next task waits only for Docker's delay. */
-const PATIENCE = 2
+const FAILURES_BEFORE_BACKOFF = 2
 /** The doubling starts from Docker's delay, or from this delay if Docker's is shorter. */
 const LEAST_STEP_MS = 1_000
 const JITTER = 0.25
@@ -35,10 +35,10 @@ export function failuresWith(service: Service, task: Task): number {
 export function restartDelayMs(service: Service, task: Task, failures: number, fraction: number): number {
   const { delayMs, maxAttempts } = restartSettings(task.spec)
   // If the number of attempts is limited, the restart policy itself ends a series of failures, so the delay stays short.
-  if (failures <= PATIENCE || maxAttempts > 0) return delayMs
+  if (failures <= FAILURES_BEFORE_BACKOFF || maxAttempts > 0) return delayMs
   const limitMs = restartMaxDelayMs(service.spec.Labels)
   const stepMs = Math.max(delayMs, LEAST_STEP_MS)
-  const fullMs = backoffMs({ first: stepMs, max: limitMs }, failures - PATIENCE)
+  const fullMs = backoffMs({ first: stepMs, max: limitMs }, failures - FAILURES_BEFORE_BACKOFF)
   return Math.max(delayMs, Math.round(fullMs * (1 - JITTER * fraction)))
 }
 
@@ -68,7 +68,7 @@ export function startsAtMs(service: Service | undefined, task: Task): number {
 
 /** Whether the task's delay may be longer than Docker's delay. */
 export function isBackingOff(task: Task): boolean {
-  return (task.failures ?? 0) > PATIENCE && task.startAfter !== ''
+  return (task.failures ?? 0) > FAILURES_BEFORE_BACKOFF && task.startAfter !== ''
 }
 
 /** Text for users about a task that waits for its start; empty if only Docker's delay applies. */

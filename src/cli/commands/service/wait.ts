@@ -7,7 +7,7 @@ import { sleep } from '../../../lib/clock.ts'
 import { printable } from '../../../lib/escape-units.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { PatientReader } from '../../docker/patient-reader.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../wait-failure.ts'
@@ -29,7 +29,7 @@ export async function waitForService(context: Context, serviceId: string, option
   const display = options.quiet ? undefined : new ProgressDisplay(context.stdout)
   const client = await context.client()
   const interrupted = context.interrupted()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const watch = new ServiceWatch(options)
   let sinceIndex: number | undefined
   let outdated: readonly TaskJson[] | undefined

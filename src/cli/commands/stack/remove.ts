@@ -9,8 +9,8 @@ import { poll } from '../../../lib/poll.ts'
 import { Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { PatientReader } from '../../docker/patient-reader.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
@@ -135,7 +135,7 @@ async function removeNetworks(
 }
 
 /** A task stops within this time, plus its service's stop grace period and drain time, unless its node or engine hangs. */
-const STOP_PATIENCE_MS = 120_000
+const STOP_TIMEOUT_MS = 120_000
 
 /**
  * Waits until no task of the stack can still run. Tasks on nodes that are down are ignored.
@@ -149,10 +149,10 @@ async function waitForTasks(
 ): Promise<boolean> {
   const stopMs = ({ Spec }: ServiceJson) =>
     (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? 0) / 1e6 + drainTimeMs(Spec.Labels)
-  const limitMs = STOP_PATIENCE_MS + Math.max(0, ...services.map(stopMs))
+  const limitMs = STOP_TIMEOUT_MS + Math.max(0, ...services.map(stopMs))
   const standstill = new Standstill()
   const interrupted = context.interrupted()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
   const display = context.stdout.isTTY ? new ProgressDisplay(context.stdout) : undefined
   let isShown = false

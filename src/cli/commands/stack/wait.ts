@@ -6,7 +6,7 @@ import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { poll } from '../../../lib/poll.ts'
 import type { Context } from '../../command.ts'
-import { PatientReader } from '../../docker/patient-reader.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../wait-failure.ts'
@@ -36,7 +36,7 @@ export async function waitForServices(
   const client = await context.client()
   const interrupted = context.interrupted()
   const startMs = context.clock.nowMs()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const waits = deployed.map((service) => new ServiceWait(service, timeoutMs > 0))
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(() => readStack(client, stack))

@@ -7,7 +7,7 @@ import { poll } from '../../../lib/poll.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Command, Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
-import { PatientReader } from '../../docker/patient-reader.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -16,7 +16,7 @@ import { caFlags, changedCaConfig, pemFileType, readPem } from './flags.ts'
 import { updateSwarm } from './update-swarm.ts'
 
 /** A node that is down delays the end of a rotation until it returns. */
-const DOWN_PATIENCE_MS = 60_000
+const DOWN_TIMEOUT_MS = 60_000
 const POLL_MS = 200
 
 function checkFlags(flags: Flags): void {
@@ -80,7 +80,7 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
   const standstill = new Standstill()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(async () => ({
       swarm: await client.json<SwarmJson & { RootRotationInProgress?: boolean }>('GET', '/swarm'),
@@ -109,7 +109,7 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
     const down = nodes
       .filter(({ Status }) => Status?.State === 'down')
       .map(({ ID, Description }) => Description?.Hostname ?? ID)
-    const limitMs = down.length > 0 ? DOWN_PATIENCE_MS : STANDSTILL_MS
+    const limitMs = down.length > 0 ? DOWN_TIMEOUT_MS : STANDSTILL_MS
     if (standstill.lastedMs(`${certs} ${roots} ${nodes.length}`, context.clock.nowMs()) >= limitMs) {
       const why = down.length > 0 ? `\nIt ends when these nodes are back or removed: ${down.join(', ')}` : ''
       throw new CliError(`the rotation has not ended: ${standstillText(limitMs)}${why}`)

@@ -7,7 +7,7 @@ import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Context } from '../../command.ts'
 import { reference } from '../../docker/node-names.ts'
-import { PatientReader } from '../../docker/patient-reader.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -85,7 +85,7 @@ async function follow(
 ): Promise<VolumeJson | undefined> {
   if (flags.on('detach')) return void context.stdout.write(`${begun.Name}\n`)
   const client = await context.client()
-  const reader = new PatientReader(context.clock)
+  const reader = new RetryingReader(context.clock)
   const display = new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
   const standstill = new Standstill()

@@ -34,7 +34,7 @@ import { LEAD_LOST, type LogOutput, whileLeading } from './while-leading.ts'
 type Reader = LogOutput & Pick<Call, 'rights'>
 
 /** A worker may search all its files before it sends the first line. */
-const PACE = { patienceMs: 30_000, openingMax: 16, liveFromUs: Infinity } as const
+const PACE = { timeoutMs: 30_000, openingMax: 16, liveFromUs: Infinity } as const
 const MAX_LINE = 1024 * 1024
 
 export async function streamAccessLog(

@@ -8,7 +8,7 @@ import { unlessAborted } from '../../../lib/scope.ts'
 
 const POLL_MS = 250
 /** An election takes seconds. */
-const PATIENCE_MS = 20_000
+const TIMEOUT_MS = 20_000
 
 /**
  * Waits while all holds pass by themselves.
@@ -34,7 +34,7 @@ export async function awaitRetirement(
       silentSinceMs = undefined
     } catch (error) {
       silentSinceMs ??= clock.nowMs()
-      if (!(error instanceof CodedError && error.retryable) || clock.nowMs() - silentSinceMs > PATIENCE_MS) throw error
+      if (!(error instanceof CodedError && error.retryable) || clock.nowMs() - silentSinceMs > TIMEOUT_MS) throw error
     }
   }
   throw new CodedError('CONNECTION_ABORTED', 'the client has gone')

@@ -46,9 +46,9 @@ const LAST_READ_MS = 500
 const OPENING_MAX = 16
 /** Without `follow`, the logs of this many tasks are sorted together, because each may hold a connection and its buffer. */
 const SORTED_TASKS_MAX = 500
-const PATIENCE_MS = 5_000
+const TIMEOUT_MS = 5_000
 /** A followed log does not end, so only its silence shows that its old lines are through. */
-const FOLLOW_PATIENCE_MS = 1_000
+const FOLLOW_TIMEOUT_MS = 1_000
 /** A followed log is opened again after these errors, because its node or its engine may return. */
 const TRANSIENT: ReadonlySet<string | undefined> = new Set([
   'NODE_UNREACHABLE',
@@ -185,8 +185,8 @@ async function relayLogs(
     )
   }
   const pace = options.follow
-    ? { patienceMs: FOLLOW_PATIENCE_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
-    : { patienceMs: PATIENCE_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
+    ? { timeoutMs: FOLLOW_TIMEOUT_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
+    : { timeoutMs: TIMEOUT_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
   // The kept logs are the oldest, so they go with the first tasks.
   const unsent = kept.map((stream) => noted('kept logs', stream.nodeId, () => lines.ofKept(stream)))
   const relay = async (tasks: readonly Task[]) => {

@@ -17,7 +17,7 @@ import type { ServerContext } from '../server-context.ts'
 type Server = ServerContext<StreamAccess>
 
 /** A rollback is urgent, so a node that does not answer in time counts as one that has the images. */
-const PATIENCE_MS = 5_000
+const TIMEOUT_MS = 5_000
 
 /** @throws {CodedError} FAILED_PRECONDITION */
 export async function requireBuiltImages(server: Server, state: ManagerState, target: Release): Promise<void> {
@@ -33,7 +33,7 @@ export async function requireBuiltImages(server: Server, state: ManagerState, ta
     wanted.map(({ image }) => image),
     ended.signal,
   )
-  const late = sleep(server.clock, PATIENCE_MS, ended.signal)
+  const late = sleep(server.clock, TIMEOUT_MS, ended.signal)
   const lost = await Promise.race([search.catch(() => undefined), late])
   ended.abort()
   const services = wanted.filter(({ image }) => lost?.has(image)).map(({ service }) => service)

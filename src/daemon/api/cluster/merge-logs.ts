@@ -16,7 +16,7 @@ export type Log = () => AsyncIterable<readonly TimedLine[]>
 export interface MergeOptions {
   readonly clock: Clock
   /** how long the other logs wait for a silent one */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   /** how many logs are being opened at a time */
   readonly openingMax: number
   /** Nothing waits for a log that has reached this time, so that new lines appear at once. */
@@ -99,16 +99,16 @@ class Merge {
 
   /** @param opened called when the log has answered, or is not waited for any more */
   async #read(log: Log, lane: Lane, opened: () => void): Promise<void> {
-    const { clock, patienceMs, liveFromUs } = this.#options
+    const { clock, timeoutMs, liveFromUs } = this.#options
     const pass = (): void => {
       this.#awaited.delete(lane)
       opened()
       this.#wake?.()
     }
-    let patience = clock.setTimer(patienceMs, pass)
+    let timer = clock.setTimer(timeoutMs, pass)
     try {
       for await (const lines of log()) {
-        patience.cancel()
+        timer.cancel()
         if (this.#isOver) return
         opened()
         this.#add(lane, lines)
@@ -116,10 +116,10 @@ class Merge {
         else this.#awaited.delete(lane)
         this.#wake?.()
         if (lane.sizeBytes > WAITING_BYTES_MAX) await new Promise<void>((resolve) => (lane.resume = resolve))
-        patience = clock.setTimer(patienceMs, pass)
+        timer = clock.setTimer(timeoutMs, pass)
       }
     } finally {
-      patience.cancel()
+      timer.cancel()
       this.#reading--
       pass()
     }

@@ -6,14 +6,14 @@ import { formatDuration } from '../../../../lib/go-text/fmt.ts'
 import { poll } from '../../../../lib/poll.ts'
 import { Standstill, standstillText } from '../../../../lib/standstill.ts'
 import type { Context } from '../../../command.ts'
-import { PatientReader } from '../../../docker/patient-reader.ts'
+import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { ProgressDisplay } from '../../../output/progress-display.ts'
 import { readStack } from '../service-wait.ts'
 import { POLL_MS, type WaitOptions } from '../wait.ts'
 import { ReleaseProgress, type StepLine } from './release-progress.ts'
-import { RELEASE_PATIENCE_MS, type StackReleases, titleOf } from './stack-releases.ts'
+import { RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
 /** The leader applies a free step at once, so a detached command looks often. */
 const APPLIED_POLL_MS = 25
@@ -29,7 +29,7 @@ export class ReleaseWatch {
   readonly #context: Context
   readonly #releases: StackReleases
   readonly #options: WaitOptions
-  readonly #reader: PatientReader
+  readonly #reader: RetryingReader
   /** the time spent in the wait for other releases */
   #queuedMs = 0
 
@@ -37,7 +37,7 @@ export class ReleaseWatch {
     this.#context = context
     this.#releases = releases
     this.#options = options
-    this.#reader = new PatientReader(context.clock, RELEASE_PATIENCE_MS)
+    this.#reader = new RetryingReader(context.clock, RELEASE_TIMEOUT_MS)
   }
 
   /** What is left of the timeout. 0: there is none. */
@@ -71,8 +71,8 @@ export class ReleaseWatch {
     for (let release = first; ; ) {
       const due = release.Steps.filter(({ State, Reason }) => State === 'waiting' && !Reason).length
       if (release.State !== 'running' || due === 0) return release
-      if (standstill.lastedMs(String(due), this.#reader.nowMs()) >= RELEASE_PATIENCE_MS)
-        throw new CliError(`${titleOf(release)} is stored, but ${standstillText(RELEASE_PATIENCE_MS)}`)
+      if (standstill.lastedMs(String(due), this.#reader.nowMs()) >= RELEASE_TIMEOUT_MS)
+        throw new CliError(`${titleOf(release)} is stored, but ${standstillText(RELEASE_TIMEOUT_MS)}`)
       await sleep(this.#context.clock, APPLIED_POLL_MS)
       release = (await this.#read(release, () => this.#current(first))) ?? release
     }
@@ -80,7 +80,7 @@ export class ReleaseWatch {
 
   /** Waits for the clean-up that follows when a release is live. Empty if it is not live yet. */
   async cleanUpOf(first: ReleaseJson): Promise<readonly CleanedObjectJson[]> {
-    const endMs = this.#context.clock.nowMs() + RELEASE_PATIENCE_MS
+    const endMs = this.#context.clock.nowMs() + RELEASE_TIMEOUT_MS
     for (;;) {
       const { ID, State, CleanUp = [] } = (await this.find(first.Number)) ?? {}
       if (ID !== first.ID) return []

@@ -7,13 +7,13 @@ import { type Clock, sleep } from '../../../../lib/clock.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
 import { ConnectionError } from '../../../docker/connection-error.ts'
-import { PatientReader } from '../../../docker/patient-reader.ts'
+import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import type { SentRequest } from './sent-objects.ts'
 
 /** Long enough for the restart of a manager. The release goes on meanwhile. */
-export const RELEASE_PATIENCE_MS = 60_000
+export const RELEASE_TIMEOUT_MS = 60_000
 const REPEAT_MS = 200
 /** An older swarmd refuses an unknown path to everyone but admins. A new one answers 501 while another manager is older. */
 const NO_RELEASES: ReadonlySet<number> = new Set([403, 404, 501])
@@ -69,7 +69,7 @@ export class StackReleases {
    */
   async #ask(what: string, request: SentRequest | RollbackRequest): Promise<ReleaseAnswer> {
     const body = { ...request, RequestID: new SystemRandom().id() }
-    const reader = new PatientReader(this.#clock, RELEASE_PATIENCE_MS)
+    const reader = new RetryingReader(this.#clock, RELEASE_TIMEOUT_MS)
     try {
       for (;;) {
         const answer = await reader.read(() =>

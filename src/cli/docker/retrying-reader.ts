@@ -5,7 +5,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { DaemonError } from './client.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
 
-const PATIENCE_MS = 15_000
+const TIMEOUT_MS = 15_000
 /** A daemon that takes longer for a read has stood still. */
 const SLOW_READ_MS = 5_000
 /** not implemented, and no room */
@@ -13,17 +13,17 @@ const LASTING: ReadonlySet<number> = new Set([501, 507])
 
 /**
  * Reads fail while the managers elect a leader, or while the daemon restarts. `read` then returns undefined. It throws
- * only if reads have failed for `patienceMs`.
+ * only if reads have failed for `timeoutMs`.
  */
-export class PatientReader {
+export class RetryingReader {
   readonly #clock: Clock
-  readonly #patienceMs: number
+  readonly #timeoutMs: number
   #silentSinceMs: number | undefined
   #stalledMs = 0
 
-  constructor(clock: Clock, patienceMs: number = PATIENCE_MS) {
+  constructor(clock: Clock, timeoutMs: number = TIMEOUT_MS) {
     this.#clock = clock
-    this.#patienceMs = patienceMs
+    this.#timeoutMs = timeoutMs
   }
 
   /** Leaves out the daemon's stalls, in which the cluster could make no progress. */
@@ -42,7 +42,7 @@ export class PatientReader {
     } catch (error) {
       const nowMs = this.#clock.nowMs()
       this.#silentSinceMs ??= nowMs
-      if (!isTemporary(error) || nowMs - this.#silentSinceMs > this.#patienceMs) throw error
+      if (!isTemporary(error) || nowMs - this.#silentSinceMs > this.#timeoutMs) throw error
       return undefined
     }
   }
