@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import { sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import { Mutex } from '../lib/mutex.ts'
 import { unlessAborted } from '../lib/scope.ts'
-import { Turns } from '../lib/turns.ts'
 import { withinTime } from '../lib/within-time.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
@@ -69,7 +69,7 @@ export class Swarmd {
   #damage: string | undefined
   #isClosing = false
   /** Runs init, join, leave and unlock one after the other. */
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #stop: (error: unknown) => void = () => {}
   /** Rejects when the daemon must stop, for example because the disk failed or holds data of a newer version. */
   readonly fatal: Promise<never>
@@ -166,7 +166,7 @@ export class Swarmd {
   async close(): Promise<void> {
     const { clock, log } = this.#options
     this.#isClosing = true
-    await this.#turns.idle()
+    await this.#mutex.idle()
     await this.node?.depart()
     const late = new AbortController()
     const timer = clock.setTimer(STOP_TIMEOUT_MS, () => late.abort())
@@ -178,7 +178,7 @@ export class Swarmd {
 
   /** @returns the node's id */
   init(request: InitRequest): Promise<string> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if (this.node && request.forceNewCluster) return this.#forceNewCluster(this.node, request)
       if (this.node || this.#locked) throw swarmExists()
       await this.#earlier.refuseRaftLog()
@@ -199,7 +199,7 @@ export class Swarmd {
 
   /** Makes this machine the only manager of the cluster in a backup. @returns the node's id */
   restore(request: RestoreRequest): Promise<string> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if ((this.node && !this.node.damage) || this.#locked) throw swarmExists()
       if (!this.node && !this.#damage) await this.#earlier.refuseRaftLog()
       const { clock, random, log } = this.#options
@@ -214,7 +214,7 @@ export class Swarmd {
   }
 
   join(request: JoinRequest): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if (this.node || this.#locked) throw swarmExists()
       const addresses = this.#chooseAddresses(request)
       const { clock, random } = this.#options
@@ -236,7 +236,7 @@ export class Swarmd {
   }
 
   leave(force: boolean): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const { node } = this
       if (!node && !this.#runner.failure && !this.isMember()) throw notInSwarm()
       if (this.#locked) await this.#removeLockedContainers()
@@ -250,7 +250,7 @@ export class Swarmd {
   }
 
   unlock(key: string): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if (!this.#locked) throw new CodedError('NOT_LOCKED', 'swarm is not locked')
       const identity = await this.#identityFile.load(parseUnlockKey(key))
       const membership = await this.#membershipFile.read()
@@ -322,7 +322,7 @@ export class Swarmd {
       identityFile: this.#identityFile,
       membership,
       membershipFile: this.#membershipFile,
-      onAddresses: (next) => void this.#turns.take(() => this.#restartAt(node, next)).catch(this.#stop),
+      onAddresses: (next) => void this.#mutex.run(() => this.#restartAt(node, next)).catch(this.#stop),
     })
     return node
   }

@@ -12,7 +12,7 @@ import { type Clock, sleep } from './clock.ts'
 import { errorCode, errorMessage } from './errors.ts'
 import { checkLevelDirectory, damagedLevel } from './level-damage.ts'
 import { LevelMark, levelMarkPath } from './level-mark.ts'
-import { Turns } from './turns.ts'
+import { Mutex } from './mutex.ts'
 
 export type LevelOperation =
   | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array }
@@ -60,7 +60,7 @@ export function levelPaths(directory: string): readonly string[] {
 export class LevelFile {
   readonly #options: LevelFileOptions
   readonly #mark: LevelMark
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   readonly #closing = new AbortController()
   #opened: Records | undefined
   /**
@@ -101,7 +101,7 @@ export class LevelFile {
 
   /** Writes take effect in the order of the calls. */
   write(operations: readonly LevelOperation[], options: LevelWriteOptions): Promise<void> {
-    return this.#turns.take(() => this.#write(operations, options))
+    return this.#mutex.run(() => this.#write(operations, options))
   }
 
   /** Makes all writes that wait for free space fail, now and later, because this object is about to be closed. */
@@ -111,7 +111,7 @@ export class LevelFile {
 
   async close(): Promise<void> {
     this.giveUp()
-    await this.#turns.idle()
+    await this.#mutex.idle()
     await this.#mark.close()
     await this.#opened?.close()
   }

@@ -8,7 +8,7 @@ import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from './crc32c.ts'
 import { levelName, levelNumbers } from './level-bytes.ts'
-import { Turns } from './turns.ts'
+import { Mutex } from './mutex.ts'
 
 export interface SyncedPosition {
   /** number of the write-ahead log */
@@ -29,7 +29,7 @@ export function levelMarkPath(directory: string): string {
 export class LevelMark {
   readonly #directory: string
   readonly #owner: string
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #file: FileHandle | undefined
   #last: SyncedPosition | undefined
 
@@ -56,11 +56,11 @@ export class LevelMark {
       this.#file ??= await open(levelMarkPath(this.#directory), constants.O_WRONLY | constants.O_CREAT, 0o600)
       await this.#file.write(this.#encode(position), 0, 'latin1')
     }
-    this.#turns.take(write).catch(() => {})
+    this.#mutex.run(write).catch(() => {})
   }
 
   async close(): Promise<void> {
-    await this.#turns.idle()
+    await this.#mutex.idle()
     const file = this.#file
     this.#file = undefined
     await file?.datasync().catch(() => {})

@@ -17,9 +17,9 @@ import { type Clock, sleep, type Timer, untilMultipleMs } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { Mutex } from '../lib/mutex.ts'
 import { poll } from '../lib/poll.ts'
 import type { Random } from '../lib/random.ts'
-import { Turns } from '../lib/turns.ts'
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
 import type { EngineView } from './dns/dns-clients.ts'
 import { NameService } from './dns/name-service.ts'
@@ -110,7 +110,7 @@ export class NodeDataPlane {
   #complete = false
   readonly #queue: StepQueue
   /** Runs changes and audits one after another, since a change may create or remove `#kernel`, which audits use. */
-  readonly #steps = new Turns()
+  readonly #steps = new Mutex()
   #auditTimer: Timer | undefined
   #audits = 0
   #closed = false
@@ -349,7 +349,7 @@ export class NodeDataPlane {
 
   async #runStep(keys: readonly DataPlaneKey[] | undefined): Promise<void> {
     try {
-      await this.#steps.take(() => this.#applyToKernel(keys))
+      await this.#steps.run(() => this.#applyToKernel(keys))
       this.#report.kernelFailed(undefined)
       this.#reportRefusals()
     } catch (error) {
@@ -508,7 +508,7 @@ export class NodeDataPlane {
         // Check the encryption more often than the kernel: the check costs nothing if no network is encrypted.
         if (comparesKernel || checksTunnels) await this.#encryption.audit()
         if (comparesKernel) await this.#kernel?.audit()
-        await this.#steps.take(() => this.#auditNamesAndPorts())
+        await this.#steps.run(() => this.#auditNamesAndPorts())
         if (comparesKernel) await this.#sweepLeftovers()
         if (comparesKernel || this.#forwardReadAt !== this.#kernel?.hostRuleChanges) await this.readForwarding()
       }
@@ -532,7 +532,7 @@ export class NodeDataPlane {
   /** Called after damaged links or rules in the kernel were repaired: the same damage may have affected DNS and published ports. */
   async #afterDrift(): Promise<void> {
     try {
-      await this.#steps.take(() => this.#auditNamesAndPorts())
+      await this.#steps.run(() => this.#auditNamesAndPorts())
     } catch (error) {
       this.#log.warn(
         { code: errorCode(error), reason: errorMessage(error) },

@@ -7,7 +7,7 @@ import type { Task } from '../../src/api/objects.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { redirect } from '../../src/manager/dispatcher/dispatcher.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'
-import { Turnstile } from '../../src/manager/dispatcher/turnstile.ts'
+import { Semaphore } from '../../src/manager/dispatcher/semaphore.ts'
 import { aRelease, aSecret, aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
@@ -555,16 +555,16 @@ t.test('a worker without support for secret drivers gets the plain secret and re
 })
 
 t.test('a caller that is aborted when its turn comes lets the next one pass', async (t) => {
-  const turnstile = new Turnstile(1)
+  const semaphore = new Semaphore(1)
   const second = new AbortController()
   const { signal } = new AbortController()
   let end: () => void = () => {}
   const ended = new Promise<void>((resolve) => {
     end = resolve
   })
-  const first = turnstile.pass('k', signal, () => ended)
-  const aborted = turnstile.pass('k', second.signal, async () => {})
-  const third = turnstile.pass('k', signal, async () => 'passed')
+  const first = semaphore.pass('k', signal, () => ended)
+  const aborted = semaphore.pass('k', second.signal, async () => {})
+  const third = semaphore.pass('k', signal, async () => 'passed')
   end()
   // The second caller has its turn but has not started yet.
   void ended.then(() => second.abort(new Error('gone')))

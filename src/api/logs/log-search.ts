@@ -3,7 +3,7 @@
 import type { RE2JS } from 're2js'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { LIMITS } from '../limits.ts'
 import { refusal } from '../validation/refusal.ts'
 import {
@@ -47,7 +47,7 @@ export async function compileGrep({ pattern, ignoreCase }: Grep): Promise<Patter
 /** All searches of one instance take turns, and leave half of the time to the rest of the process. */
 export class LogSearch {
   readonly #clock: Clock
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #busyMs = 0
 
   constructor(clock: Clock) {
@@ -102,7 +102,7 @@ export class LogSearch {
   /** Calls `work` until it returns false or the slice is used up. */
   #inTurn(work: () => boolean): Promise<void> {
     const clock = this.#clock
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if (this.#busyMs >= SLICE_MS) {
         await sleep(clock, this.#busyMs)
         this.#busyMs = 0

@@ -6,7 +6,7 @@ import { bytesText, type DiskPressure } from '../../api/disk-pressure.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import type { ManagerDisk } from '../../manager/disk-guard.ts'
 import { type DiskSpace, measuringPauseMs, nextPressure, nextReserve, type PressureLimit } from './disk-level.ts'
 import type { ReserveFile } from './reserve-file.ts'
@@ -46,7 +46,7 @@ export class DiskWatch {
   readonly #options: DiskWatchOptions
   readonly #listeners = new Set<(state: DiskState) => void>()
   /** Creates and deletes the reserve one call at a time. */
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #state: DiskState = { spaces: [], pressure: [], manager: ROOM }
   /** Whether this node is a manager with a reserve. */
   #isWanted = false
@@ -96,13 +96,13 @@ export class DiskWatch {
     this.#isWanted = false
     this.#isLow = false
     this.#stalledMs = Number.NEGATIVE_INFINITY
-    await this.#turns.idle()
+    await this.#mutex.idle()
   }
 
   /** Call this when this node is no longer a manager. Deletes the reserve. */
   async dropReserve(): Promise<void> {
     await this.leaveReserve()
-    await this.#turns.take(() => this.#options.reserve.release())
+    await this.#mutex.run(() => this.#options.reserve.release())
     this.#wake.abort()
   }
 
@@ -110,7 +110,7 @@ export class DiskWatch {
   async full(): Promise<void> {
     const { reserve, clock, log } = this.#options
     if (!this.#isWanted) return
-    await this.#turns.take(async () => {
+    await this.#mutex.run(async () => {
       if (await reserve.isMade()) {
         log.warn({ path: reserve.path, sizeBytes: reserve.sizeBytes }, 'disk full: releasing the reserve')
         await reserve.release()
@@ -122,7 +122,7 @@ export class DiskWatch {
 
   /** Measures the disks now. @throws if the data root cannot be measured */
   look(): Promise<void> {
-    return this.#turns.take(() => this.#look())
+    return this.#mutex.run(() => this.#look())
   }
 
   async #look(): Promise<void> {

@@ -6,8 +6,8 @@ import { timingSafeEqual } from 'node:crypto'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { untilAborted } from '../../lib/scope.ts'
-import { Turns } from '../../lib/turns.ts'
 import { unlockKeyBytes } from '../../manager/ca/unlock-key.ts'
 import type { Manager } from '../../manager/manager.ts'
 import type { KeyRing, RecordCodec } from '../../raft/record-codec.ts'
@@ -32,7 +32,7 @@ export interface AutolockOptions {
 
 export class Autolock {
   readonly #options: AutolockOptions
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #ring: KeyRing
   /**
    * How many unlock keys can decrypt the file of record keys: none if it is not encrypted, two while the unlock key is
@@ -59,7 +59,7 @@ export class Autolock {
    * safely on disk. Calling it again does no harm.
    */
   settle(unlockKey: Uint8Array | undefined): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const { identityFile, recordKeys, codec } = this.#options
       if (this.isSettled(unlockKey)) return
       const before = identityFile.unlockKey

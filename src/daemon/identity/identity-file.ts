@@ -8,8 +8,8 @@ import type { Clock } from '../../lib/clock.ts'
 import { makeFolderDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { openSealed, seal } from '../../lib/key-seal.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import type { Random } from '../../lib/random.ts'
-import { Turns } from '../../lib/turns.ts'
 import { issuerOf } from '../../lib/x509-node.ts'
 import { isOfNewerVersion, ofNewerVersion } from '../json-file.ts'
 import { certificateOf, type Identity } from './identity.ts'
@@ -32,7 +32,7 @@ export class IdentityFile implements MirroredFile {
   readonly #random: Random
   readonly #clock: Clock
   /** Writes the file one change at a time: a renewal of the certificate and a change of the unlock key may coincide. */
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #last: Identity | undefined
   #unlockKey: Uint8Array | undefined
 
@@ -99,7 +99,7 @@ export class IdentityFile implements MirroredFile {
 
   /** Resolves when the identity is safely on disk. */
   save(identity: Identity): Promise<void> {
-    return this.#turns.take(() => this.#write(identity, this.#unlockKey))
+    return this.#mutex.run(() => this.#write(identity, this.#unlockKey))
   }
 
   /**
@@ -107,14 +107,14 @@ export class IdentityFile implements MirroredFile {
    * Resolves when the file is safely on disk.
    */
   seal(unlockKey: Uint8Array | undefined): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if (this.#last) await this.#write(this.#last, unlockKey)
       this.#unlockKey = unlockKey
     })
   }
 
   async remove(): Promise<void> {
-    await this.#turns.take(async () => {
+    await this.#mutex.run(async () => {
       this.#last = undefined
       this.#unlockKey = undefined
       await removeMirrored(this.path)

@@ -7,8 +7,8 @@ import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { parseChecked } from '../../lib/checksum.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import type { Random } from '../../lib/random.ts'
-import { Turns } from '../../lib/turns.ts'
 import type { NodeAddresses } from '../addresses.ts'
 import { isOfNewerVersion, ofNewerVersion, readJson } from '../json-file.ts'
 import { type MirroredFile, writeMirrored } from './mirrored-file.ts'
@@ -56,7 +56,7 @@ export function newRaftId(nodeId: string, random: Random): string {
 export class MembershipFile implements MirroredFile {
   readonly path: string
   readonly #clock: Clock
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   constructor(directory: string, clock: Clock) {
     this.path = join(directory, 'membership.json')
@@ -79,12 +79,12 @@ export class MembershipFile implements MirroredFile {
   }
 
   write(membership: Membership): Promise<void> {
-    return this.#turns.take(() => this.#write(membership))
+    return this.#mutex.run(() => this.#write(membership))
   }
 
   /** A node that loses the worker's storage must still find a manager, although those of its join may all be gone. */
   noteManagers(managers: readonly ManagerAddress[]): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const stored = await this.read()
       if (stored && managers.length > 0 && !isDeepStrictEqual(stored.managers, managers))
         await this.#write({ ...stored, managers })

@@ -13,7 +13,7 @@ import type { Log } from '../../lib/log.ts'
 import { Scope } from '../../lib/scope.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
 import { type SecretDrivers, secretRequest } from './secret-request.ts'
-import { Turnstile } from './turnstile.ts'
+import { Semaphore } from './semaphore.ts'
 
 /** How long the leader repeats a request to a driver that does not answer. Meanwhile the task stays in PREPARING. */
 const TIMEOUT_MS = 20_000
@@ -53,7 +53,7 @@ export function awaitsSecrets(task: Task): boolean {
 export class DriverSecrets {
   readonly #options: DriverSecretsOptions
   readonly #entries = new Map<string, Entry>()
-  readonly #asking = new Turnstile(MAX_ASKING)
+  readonly #asking = new Semaphore(MAX_ASKING)
   /** defined while this manager leads */
   #scope: Scope | undefined
 

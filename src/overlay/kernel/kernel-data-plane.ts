@@ -6,8 +6,8 @@ import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { inSlices } from '../../lib/slices.ts'
-import { Turns } from '../../lib/turns.ts'
 import {
   bridgeName,
   containerPort,
@@ -82,7 +82,7 @@ export class KernelDataPlane {
   readonly #onDrift: (drift: readonly Drift[]) => void
   readonly #ownNamespace: boolean
   #state: DesiredState = EMPTY_STATE
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #thoroughAtMs = 0
   #auditedAtMs = Number.NEGATIVE_INFINITY
   /** Result of `hostSigns` after the last audit. */
@@ -174,7 +174,7 @@ export class KernelDataPlane {
    * that traffic continues. Entries that do not belong to the state are removed. Must be called once, before all other methods.
    */
   open(state: DesiredState, locals: readonly LocalAttachment[]): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       this.#state = state
       await inSlices(this.#desired.applySteps(state, undefined), this.#clock)
       for (const local of locals) this.#desired.attach(local)
@@ -201,7 +201,7 @@ export class KernelDataPlane {
    * @throws {CodedError} KERNEL_REFUSED; the next audit tries again
    */
   apply(state: DesiredState, changed: readonly DataPlaneKey[] | undefined): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       this.#calmAudits = 0
       const startedMs = this.#clock.nowMs()
       const before = this.#state.self
@@ -224,7 +224,7 @@ export class KernelDataPlane {
    * reason: the kernel refused the network
    */
   attach(local: LocalAttachment): Promise<{ readonly device: string; readonly mtu: number }> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       this.#calmAudits = 0
       const around = this.#desired.surroundings
       if (bridgeOfLocal(local, around) === undefined) {
@@ -270,7 +270,7 @@ export class KernelDataPlane {
 
   /** Does nothing if the attachment does not exist. */
   detach(endpointId: string): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       await this.#entries.perform(this.#desired.detach(endpointId), () =>
         this.#rules.detach(this.#state, endpointId, this.#locals),
       )
@@ -299,7 +299,7 @@ export class KernelDataPlane {
 
   /** Sets the published ports that this node serves, and on which of its addresses. */
   setServedPorts(served: ServedPorts): Promise<void> {
-    return this.#turns.take(() => this.#rules.setServedPorts(this.#state, served, this.#locals))
+    return this.#mutex.run(() => this.#rules.setServedPorts(this.#state, served, this.#locals))
   }
 
   /**
@@ -308,8 +308,8 @@ export class KernelDataPlane {
    */
   async traffic(taskId: string): Promise<Traffic> {
     this.#calmAudits = 0
-    const counted = await this.#turns.take(() => this.#rules.count(this.#state, taskId, this.#locals))
-    // not in `#turns`, so that changes do not have to wait while many tasks stop
+    const counted = await this.#mutex.run(() => this.#rules.count(this.#state, taskId, this.#locals))
+    // not in `#mutex`, so that changes do not have to wait while many tasks stop
     return this.#rules.traffic(counted)
   }
 
@@ -331,10 +331,10 @@ export class KernelDataPlane {
    */
   async audit(): Promise<readonly Drift[]> {
     this.#calmAudits++
-    await this.#turns.take(() => this.#rules.forgetDrained(this.#state, this.#locals))
+    await this.#mutex.run(() => this.#rules.forgetDrained(this.#state, this.#locals))
     const repair = this.#repairParts(false)
     // each part waits for its own turn, so that changes and starting containers can run between the parts
-    for (const part of repair.parts) await this.#turns.take(async () => (this.#closed ? undefined : part()))
+    for (const part of repair.parts) await this.#mutex.run(async () => (this.#closed ? undefined : part()))
     this.#auditedAtMs = this.#clock.nowMs()
     this.#hostSigns = this.#readHostSigns()
     return repair.found()
@@ -344,7 +344,7 @@ export class KernelDataPlane {
   async close(): Promise<void> {
     this.#closed = true
     this.#watcher.close()
-    await this.#turns.take(async () => {
+    await this.#mutex.run(async () => {
       await this.#rules.settled()
       this.#commands.close()
       await this.#namespace.close()
@@ -379,7 +379,7 @@ export class KernelDataPlane {
   /** @param due called just before the check; false: an earlier check has made this one unnecessary */
   async #checkAgain(due: () => boolean, run: (repair: Repair) => Promise<void> = runAll): Promise<void> {
     try {
-      await this.#turns.take(async () => {
+      await this.#mutex.run(async () => {
         if (this.#closed || !due()) return
         const repair = this.#repairParts(false)
         await run(repair)

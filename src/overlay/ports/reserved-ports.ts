@@ -6,7 +6,7 @@ import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/data-plane.ts
 import { addressAndPort, addressesHere, type NodeAddress } from '../../api/publish-addresses.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { type ReservedPort, reservePort } from './port-sockets.ts'
 import { hasSctpListener } from './sctp-port.ts'
@@ -55,7 +55,7 @@ export class ReservedPorts {
   #addressed: readonly string[] = []
   /** Host-mode ports of containers, by hostPortKey. */
   readonly #claims = new Map<string, Claim>()
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   constructor(options: ReservedPortsOptions) {
     this.#options = options
@@ -81,7 +81,7 @@ export class ReservedPorts {
    * another program used a port before. Ports of `claim` stay reserved. Returns whether `served` or `problems` changed.
    */
   set(ports: readonly HostPort[]): Promise<boolean> {
-    return this.#turns.take(() => this.#set(ports))
+    return this.#mutex.run(() => this.#set(ports))
   }
 
   /**
@@ -89,12 +89,12 @@ export class ReservedPorts {
    * @throws {CodedError} PORT_TAKEN with the message that the engine has for this error
    */
   claim(owner: string, ports: readonly HostPort[]): Promise<void> {
-    return this.#turns.take(() => this.#claim(owner, ports))
+    return this.#mutex.run(() => this.#claim(owner, ports))
   }
 
   /** Releases the container's ports. If a `claim` for it is still running, this waits for the end of the claim first. */
   release(owner: string): Promise<void> {
-    return this.#turns.take(async () => this.#release(owner))
+    return this.#mutex.run(async () => this.#release(owner))
   }
 
   #release(owner: string): void {

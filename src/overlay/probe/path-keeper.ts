@@ -7,8 +7,8 @@ import { realClock } from '../../lib/awake-clock.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import type { Random } from '../../lib/random.ts'
-import { Turns } from '../../lib/turns.ts'
 import { namespaceId } from '../dns/dns-sockets.ts'
 import type { HolderLink } from '../process/holder-link.ts'
 import { readFrom } from '../process/raw-socket.ts'
@@ -40,8 +40,8 @@ export class PathKeeper {
   readonly #file: string
   readonly #bypass: Bypass
   readonly #watch: PathWatch
-  readonly #writes = new Turns()
-  readonly #openings = new Turns()
+  readonly #writes = new Mutex()
+  readonly #openings = new Mutex()
   #config: DataPlaneConfig | undefined
   #socket: { readonly name: string; readonly udp: Socket } | undefined
   /** The socket is opened when the first peer needs it, because that starts a process. */
@@ -100,7 +100,7 @@ export class PathKeeper {
   audit(config: DataPlaneConfig | undefined): Promise<void> {
     this.#config = config
     return this.#openings
-      .take(() => this.#reopen())
+      .run(() => this.#reopen())
       .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not probe other nodes'))
   }
 
@@ -158,7 +158,7 @@ export class PathKeeper {
 
   #save(): void {
     void this.#writes
-      .take(() => writeFindings(this.#file, this.#watch.findings))
+      .run(() => writeFindings(this.#file, this.#watch.findings))
       .catch((error: unknown) => this.#options.log.debug({ reason: errorMessage(error) }, 'could not save the bypass'))
   }
 }

@@ -7,7 +7,7 @@ import { dirname } from 'node:path'
 import { parseChecked, withChecksum } from '../../lib/checksum.ts'
 import { errorMessage, unlessMissing } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { type DesiredChange, DesiredStore } from './desired-state.ts'
 
 const FORMAT = 1
@@ -27,7 +27,7 @@ export class StateFile {
   #sizeBytes = 0
   /** Size of the file after the last rewrite. */
   #baseBytes = 0
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   constructor(path: string, log: Log) {
     this.#path = path
@@ -63,11 +63,11 @@ export class StateFile {
    */
   append(change: DesiredChange, store: DesiredStore): Promise<void> {
     const line = change.complete ? undefined : lineOf(change)
-    return this.#turns.take(() => this.#append(line, store))
+    return this.#mutex.run(() => this.#append(line, store))
   }
 
   async close(): Promise<void> {
-    await this.#turns.idle()
+    await this.#mutex.idle()
     await this.#file?.close()
     this.#file = undefined
   }

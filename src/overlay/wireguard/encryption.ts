@@ -10,7 +10,7 @@ import { backoffMs } from '../../lib/backoff.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { type Command, hostCommand } from '../kernel/host-command.ts'
 import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
 import type { DesiredState, Self } from '../records/desired-state.ts'
@@ -68,7 +68,7 @@ export class Encryption {
   /** Peers with which each device was last configured, by the device's name. */
   readonly #configured = new Map<string, ReadonlyMap<string, TunnelPeer>>()
   readonly #handshakeAges = new Map<string, number>()
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #timer: Timer | undefined
   #restarts = 0
   #closed = false
@@ -128,14 +128,14 @@ export class Encryption {
     this.#self = state.self
     this.#peers = peers
     this.#needed = needed
-    if (left) await this.#turns.take(() => this.#startAnew())
+    if (left) await this.#mutex.run(() => this.#startAnew())
     // most changes do not affect the tunnels: then this only waits for a repair that is already running
-    await (same ? this.#turns.idle() : this.#turns.take(() => this.#reconcile()))
+    await (same ? this.#mutex.idle() : this.#mutex.run(() => this.#reconcile()))
   }
 
   /** Compares devices and routes with the plan, and repairs the differences. Returns the repairs, for the log. */
   audit(): Promise<readonly string[]> {
-    return this.#turns.take(() => this.#reconcile())
+    return this.#mutex.run(() => this.#reconcile())
   }
 
   /**
@@ -144,7 +144,7 @@ export class Encryption {
    * @throws {CodedError} ENCRYPTION_UNAVAILABLE; ROTATION_UNDER_WAY while the last rotation is not complete
    */
   rotate(): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const [newest] = this.#keys
       if (!newest || !this.#driver) throw new CodedError('ENCRYPTION_UNAVAILABLE', this.problem())
       if (this.#keys.length > 1) {
@@ -160,7 +160,7 @@ export class Encryption {
   async close(): Promise<void> {
     this.#closed = true
     this.#timer?.cancel()
-    await this.#turns.idle()
+    await this.#mutex.idle()
   }
 
   /** Removes a node's devices and routes, but not its keys. */
@@ -207,7 +207,7 @@ export class Encryption {
     this.#wakeAfter(backoffMs(RESTART_DELAY_MS, this.#restarts++))
   }
 
-  /** Changes devices, peers and routes to match the plan. Must be called through `#turns`, so that calls never overlap. */
+  /** Changes devices, peers and routes to match the plan. Must be called through `#mutex`, so that calls never overlap. */
   async #reconcile(): Promise<readonly string[]> {
     const driver = this.#driver
     if (!driver || this.#closed) return []
@@ -370,7 +370,7 @@ export class Encryption {
   #wakeAfter(delayMs: number): void {
     this.#timer?.cancel()
     if (this.#closed) return
-    this.#timer = this.#options.clock.setTimer(delayMs, () => void this.#turns.take(() => this.#reconcile()))
+    this.#timer = this.#options.clock.setTimer(delayMs, () => void this.#mutex.run(() => this.#reconcile()))
   }
 }
 

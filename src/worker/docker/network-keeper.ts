@@ -6,7 +6,7 @@ import type { Network, Task } from '../../api/objects.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import type { DockerExecutor } from './docker-executor.ts'
 import type { EngineClient, EventFilters } from './engine-client.ts'
@@ -56,7 +56,7 @@ const EVENTS: EventFilters = { type: ['network'], event: ['prune', 'destroy', 'd
 export class NetworkKeeper {
   readonly #options: NetworkKeeperOptions
   readonly #bridge: GatewayBridge
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #signal: AbortSignal | undefined
   #soon = new AbortController()
   #now = new AbortController()
@@ -107,7 +107,7 @@ export class NetworkKeeper {
 
   /** @param only the id of a container; undefined: all @returns whether nothing is left to do */
   #look(only: string | undefined, signal: AbortSignal): Promise<boolean> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const problems = new Set<string>()
       const failed = (error: unknown) => {
         problems.add(errorMessage(error))

@@ -6,7 +6,7 @@ import type { Frame } from '../../api/logs/log-frames.ts'
 import { parseChecked, withChecksum } from '../../lib/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Turns } from '../../lib/turns.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { evictions } from './eviction.ts'
 import { type Block, fileOf, type KeptLog, LOG_SUFFIX, readBlock, readHeader } from './log-file.ts'
 import type { LogFolder } from './log-folder.ts'
@@ -28,7 +28,7 @@ export class LogShelf {
   readonly #folder: LogFolder
   readonly #log: Log
   readonly #logs = new Map<string, KeptLog>()
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   /** When an admin deleted the logs of a service. The engine still has the same lines, and they must not come back. */
   #deletions = new Map<string, Deletion>()
 
@@ -50,7 +50,7 @@ export class LogShelf {
 
   /** Reads the folder, sets aside what is damaged, and removes what a crash has left half deleted. */
   load(): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const names = await this.#folder.names()
       if (names.includes(DELETIONS_FILE)) this.#deletions = byName((await this.#readDeletions()) ?? [])
       for (const name of names.filter((one) => one.endsWith(LOG_SUFFIX))) {
@@ -63,7 +63,7 @@ export class LogShelf {
 
   /** Makes room first, so that the folder never outgrows its bounds. */
   add(log: KeptLog, bytes: Buffer, bounds: KeptLogSettings, nowMs: number): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       if (this.#isDeleted(log)) return
       const evicted = evictions([...this.#logs.values(), log], bounds, nowMs)
       await this.#remove(evicted)
@@ -79,7 +79,7 @@ export class LogShelf {
   }
 
   trim(bounds: KeptLogSettings, nowMs: number): Promise<void> {
-    return this.#turns.take(() => this.#remove(evictions([...this.#logs.values()], bounds, nowMs)))
+    return this.#mutex.run(() => this.#remove(evictions([...this.#logs.values()], bounds, nowMs)))
   }
 
   /**
@@ -87,7 +87,7 @@ export class LogShelf {
    * @returns how many logs were deleted
    */
   delete(serviceName: string, nowMs: number, taskIds: readonly string[] | undefined): Promise<number> {
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       const own = [...this.#logs.values()].filter(({ origin }) => origin.serviceName === serviceName)
       // The clock may have been set back since a line was written.
       const untilUs = Math.max((nowMs + 1) * 1000, ...own.map(({ blocks }) => blocks.at(-1)!.lastUs))
@@ -113,7 +113,7 @@ export class LogShelf {
       return await readBlock(this.#folder, log, block)
     } catch (error) {
       const { taskId } = log.origin
-      const isDamaged = await this.#turns.take(async () => {
+      const isDamaged = await this.#mutex.run(async () => {
         if (this.#logs.get(taskId) !== log) return false
         await this.#setAside(fileOf(log.origin), error)
         return this.#logs.delete(taskId)

@@ -10,8 +10,8 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { Mutex } from '../../lib/mutex.ts'
 import { inSlices, type Steps } from '../../lib/slices.ts'
-import { Turns } from '../../lib/turns.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { decodeHistory, encodeHistory } from './history-format.ts'
 import { historyRows } from './history-rows.ts'
@@ -61,7 +61,7 @@ export class UsageMonitor {
   readonly #options: UsageMonitorOptions
   readonly #sampled = new Map<string, Sampled>()
   readonly #totals = new UsageTotals()
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #tasks: UnfinishedTasks = () => []
   #history: UsageHistory
   /** the history's axis minus the monotonic clock */
@@ -82,7 +82,7 @@ export class UsageMonitor {
   /** Runs until `signal` aborts, and then saves the history. A failure of the disk only loses samples. */
   async run(tasks: UnfinishedTasks, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
-    await this.#turns.take(async () => {
+    await this.#mutex.run(async () => {
       await this.#load()
       this.#tasks = tasks
       this.#startMs = this.#nowMs()
@@ -122,7 +122,7 @@ export class UsageMonitor {
       [...this.#sampled.values()].filter(({ owner }) => services.has(owner.serviceId))
     await this.refresh()
     if (chosen().some(({ sampler }) => sampler.isUndecided)) await sleep(clock, RATE_MIN_MS + FRESH_MS / 4, signal)
-    return await this.#turns.take(async () => {
+    return await this.#mutex.run(async () => {
       await inSlices(this.#round('all'), clock)
       const { window } = query
       return {
@@ -151,7 +151,7 @@ export class UsageMonitor {
   }
 
   #sample(which: 'all' | 'due'): Promise<void> {
-    return this.#turns.take(() => inSlices(this.#round(which), this.#options.clock))
+    return this.#mutex.run(() => inSlices(this.#round(which), this.#options.clock))
   }
 
   *#round(which: 'all' | 'due'): Steps<void> {

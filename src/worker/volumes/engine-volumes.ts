@@ -24,12 +24,12 @@ import { sendFiles } from './blocks/send-files.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
+import { KeyedMutex } from './keyed-mutex.ts'
 import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { PauseReaders } from './pause-readers.ts'
 import { runProgram } from './program.ts'
 import { rsyncVersion } from './rsync.ts'
-import { TurnsByKey } from './turns-by-key.ts'
 import { VolumeCatalog } from './volume-catalog.ts'
 import { VolumeContainers } from './volume-containers.ts'
 import { VolumeMarks } from './volume-marks.ts'
@@ -76,7 +76,7 @@ export class EngineVolumes implements NodeVolumes {
   readonly #scope = new Scope()
   /** by id of the volume */
   readonly #held = new Map<string, Held>()
-  readonly #turns = new TurnsByKey()
+  readonly #mutex = new KeyedMutex()
   #opened: Promise<Disk> | undefined
   #rsync = ''
   readonly #changedFiles = new ChangedFiles()
@@ -97,7 +97,7 @@ export class EngineVolumes implements NodeVolumes {
       if (name.startsWith(PAUSED_PREFIX)) this.#resume(join(runDirectory, name))
     await untilAborted(signal)
     await this.#scope.close()
-    await this.#turns.settled()
+    await this.#mutex.settled()
     engine.close()
   }
 
@@ -123,7 +123,7 @@ export class EngineVolumes implements NodeVolumes {
   async list(order: Order<'list'>): Promise<Inventory> {
     const { maxSizeAgeMs } = order
     const { signal } = this.#scope
-    const found = await this.#turns.run('catalog', async () =>
+    const found = await this.#mutex.run('catalog', async () =>
       this.#report.withLineages(await this.#catalog.list(signal), order),
     )
     const volumes = await this.#report.withSizes(found, maxSizeAgeMs, signal)
@@ -144,7 +144,7 @@ export class EngineVolumes implements NodeVolumes {
 
   hook({ name, command }: Order<'hook'>, signal: AbortSignal): Promise<void> {
     // A paused container cannot run a command.
-    return this.#turns.run(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
+    return this.#mutex.run(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
   }
 
   hold(
@@ -154,7 +154,7 @@ export class EngineVolumes implements NodeVolumes {
     isCopy = true,
   ): Promise<number> {
     const keys = volumes.map(({ name }) => `hold/${name}`)
-    return this.#turns.run(keys, () =>
+    return this.#mutex.run(keys, () =>
       this.#withScratch(async (scratch, { hasReflinks }) => {
         const directories = await Promise.all(volumes.map((volume) => this.#catalog.directoryOf(volume)))
         const untilMs = await markTime(directories[0]!, this.#options.clock)
@@ -223,21 +223,21 @@ export class EngineVolumes implements NodeVolumes {
     return this.#withCopies(volume.id, async (copies) => {
       const lineage = lineageAfter(order, await copies.lineageOf(volume.id, generation), this.#now())
       const files = copies.filesOf(volume.id, generation)
-      await this.#turns.run('catalog', () => this.#catalog.install(volume.name, lineage, files, labels, keepAs))
+      await this.#mutex.run('catalog', () => this.#catalog.install(volume.name, lineage, files, labels, keepAs))
       return this.#catalog.update(volume.name, (stored) => stored)
     })
   }
 
   choose(order: Order<'choose'>): Promise<void> {
-    return this.#turns.run('catalog', () => this.#catalog.choose(order))
+    return this.#mutex.run('catalog', () => this.#catalog.choose(order))
   }
 
   rename({ volume, keepAs }: Order<'rename'>): Promise<void> {
-    return this.#turns.run('catalog', () => this.#catalog.rename(volume, keepAs))
+    return this.#mutex.run('catalog', () => this.#catalog.rename(volume, keepAs))
   }
 
   remove({ name }: Order<'remove'>): Promise<void> {
-    return this.#turns.run('catalog', () => this.#catalog.remove(name))
+    return this.#mutex.run('catalog', () => this.#catalog.remove(name))
   }
 
   drop(order: Order<'drop'>): Promise<void> {
@@ -300,7 +300,7 @@ export class EngineVolumes implements NodeVolumes {
         const branching = { branch, stamp: stamp || branch, replaces, history: '', stillAt: this.#now() }
         return this.#catalog.install(name, unpacked(name, branching), files, labels, keepAs)
       }
-      return (await this.#turns.run(`hold/${name}`, () => this.#turns.run('catalog', install))) ? keepAs : ''
+      return (await this.#mutex.run(`hold/${name}`, () => this.#mutex.run('catalog', install))) ? keepAs : ''
     })
   }
 
@@ -381,7 +381,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   #withCopies<T>(id: string, work: (copies: CopyStore) => Promise<T>): Promise<T> {
-    return this.#turns.run(`copies/${id}`, async () => work((await this.#disk()).copies))
+    return this.#mutex.run(`copies/${id}`, async () => work((await this.#disk()).copies))
   }
 
   #disk(): Promise<Disk> {

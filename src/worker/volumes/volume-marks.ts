@@ -11,9 +11,9 @@ import type { Random } from '../../lib/random.ts'
 import { setAside } from '../../lib/set-aside.ts'
 import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
 import { textIn } from './directories.ts'
+import { KeyedMutex } from './keyed-mutex.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import { hasChangedSince } from './recent-files.ts'
-import { TurnsByKey } from './turns-by-key.ts'
 
 export interface MarkedVolume {
   /** for a kept volume: the name that it is kept from */
@@ -25,7 +25,7 @@ export interface MarkedVolume {
 export class VolumeMarks {
   readonly #random: Random
   readonly #clock: Clock
-  readonly #turns = new TurnsByKey()
+  readonly #mutex = new KeyedMutex()
 
   constructor(random: Random, clock: Clock) {
     this.#clock = clock
@@ -53,7 +53,7 @@ export class VolumeMarks {
     { name, directory, isKept }: MarkedVolume,
     change: (lineage: Lineage) => Lineage | Promise<Lineage>,
   ): Promise<Lineage | undefined> {
-    return this.#turns.run(directory, async () => {
+    return this.#mutex.run(directory, async () => {
       const stamp = await this.#stamp(directory)
       if (stamp === '') return undefined
       const stored = await readLineage(lineageFile(directory))
@@ -79,7 +79,7 @@ export class VolumeMarks {
 
   /** The lineage comes first, because it counts only beside its stamp. */
   write(directory: string, lineage: Lineage): Promise<void> {
-    return this.#turns.run(directory, async () => {
+    return this.#mutex.run(directory, async () => {
       await writeLineage(lineageFile(directory), lineage)
       if ((await textIn(stampFile(directory))) !== lineage.stamp)
         await writeFileDurably(stampFile(directory), lineage.stamp, 0o600)
@@ -88,7 +88,7 @@ export class VolumeMarks {
 
   /** The lineage goes first, because it would bring the stamp back. */
   clear(directory: string): Promise<void> {
-    return this.#turns.run(directory, async () => {
+    return this.#mutex.run(directory, async () => {
       for (const file of [lineageFile(directory), stampFile(directory)]) await rm(file, { force: true })
     })
   }

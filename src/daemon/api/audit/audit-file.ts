@@ -7,7 +7,7 @@ import { type Clock, parseTime, type Timer } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
-import { Turns } from '../../../lib/turns.ts'
+import { Mutex } from '../../../lib/mutex.ts'
 import { compareRecords } from '../../../manager/audit/surplus.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import { RotatedFile } from './rotated-file.ts'
@@ -47,7 +47,7 @@ export class AuditFile {
   readonly #file: RotatedFile
   readonly #clock: Clock
   readonly #log: Log
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
   /** They wait here even while the file is behind, because the store may be trimmed before it is read again. */
   #committed: Audit[] = []
@@ -85,7 +85,7 @@ export class AuditFile {
   flush(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = undefined
-    return this.#turns.take(async () => {
+    return this.#mutex.run(async () => {
       try {
         await this.#writeCommitted()
         const count = this.#own.length

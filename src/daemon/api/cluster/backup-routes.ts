@@ -3,7 +3,7 @@
 
 import { refusal } from '../../../api/validation/refusal.ts'
 import { isAgeRecipient } from '../../../lib/age-recipient.ts'
-import { Turns } from '../../../lib/turns.ts'
+import { Mutex } from '../../../lib/mutex.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { sealedBackup } from '../../backup/sealed-backup.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
@@ -17,11 +17,11 @@ const CHUNK_BYTES = 1024 * 1024
 
 export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): readonly Route[] {
   /** Creates one backup at a time, because each needs memory for a second copy of the state. */
-  const turns = new Turns()
+  const mutex = new Mutex()
   const send = async (call: Call, view: () => StoreView | Promise<StoreView>): Promise<void> => {
     const recipient = parameter(call, 'recipient')
     if (!isAgeRecipient(recipient)) throw refusal(`invalid recipient ${JSON.stringify(recipient)}: must be "age1…"`)
-    await turns.take(async () => {
+    await mutex.run(async () => {
       if (call.signal.aborted) return
       const sealed = await sealedBackup(await view(), recipient, clock)
       const { response } = call

@@ -1,6 +1,6 @@
 // Runs the operations on each key one after another. An aborted order may still be cleaning up when its successor arrives.
 
-export class TurnsByKey {
+export class KeyedMutex {
   /** the last operation on each key */
   readonly #last = new Map<string, Promise<unknown>>()
 

@@ -1,6 +1,6 @@
 // Limits how many calls run at the same time for each key. Further calls wait in order.
 
-export class Turnstile {
+export class Semaphore {
   readonly #max: number
   readonly #active = new Map<string, number>()
   readonly #line = new Map<string, Set<() => void>>()

@@ -1,10 +1,10 @@
 // Runs asynchronous functions one after another. Each starts when the previous function has ended, even with an error.
 
-export class Turns {
+export class Mutex {
   #last: Promise<unknown> = Promise.resolve()
 
   /** Resolves or rejects like `work`. An error does not affect the functions that follow. */
-  take<T>(work: () => Promise<T>): Promise<T> {
+  run<T>(work: () => Promise<T>): Promise<T> {
     const mine = this.#last.then(work)
     this.#last = mine.catch(() => {})
     return mine
