@@ -115,8 +115,8 @@ export const LIMITS = {
   linksPerNode: 128,
   /** Open WebSockets of one `swarmctl ui`. A tab has a few. */
   pageStreams: 200,
-  /** Acts that run at one time; also the plans that wait for their deployment. */
-  pageActs: 16,
+  /** Actions that run at one time; also the plans that wait for their deployment. */
+  pageActions: 16,
   /** Room for a Compose file of `textFileBytes`, as JSON. */
   pageMessageBytes: 9 * MIB,
 } as const

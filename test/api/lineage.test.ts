@@ -26,7 +26,7 @@ interface Disk {
 
 const WRITER = { serviceName: 'db', slot: 1 }
 const STILL = { name: 'data', holders: [], history: '', stillAt: '' }
-const ACTS = [
+const ACTIONS = [
   'task',
   'stranger',
   'copy',
@@ -45,9 +45,9 @@ const branching = (branch: string, ...replaced: readonly Lineage[]) => ({
   stillAt: '',
 })
 
-function play(steps: readonly (readonly [(typeof ACTS)[number], number, number])[]): readonly Disk[] {
+function play(steps: readonly (readonly [(typeof ACTIONS)[number], number, number])[]): readonly Disk[] {
   const disks: Disk[] = [{ lineage: firstLineage('data', 's'), writes: new Set([-1]), isCopy: false }]
-  for (const [at, [act, first, second]] of steps.entries()) {
+  for (const [at, [action, first, second]] of steps.entries()) {
     const [volumes, copies] = [disks.filter(({ isCopy }) => !isCopy), disks.filter(({ isCopy }) => isCopy)]
     const [volume, other, copy] = [
       volumes[first % volumes.length]!,
@@ -55,19 +55,19 @@ function play(steps: readonly (readonly [(typeof ACTS)[number], number, number])
       copies[second % copies.length],
     ]
     const next = branching(`b${at}`, volume.lineage)
-    if (act === 'task' || act === 'stranger') {
-      volume.lineage = act === 'task' ? granted(volume.lineage, WRITER, '') : changed(volume.lineage)
+    if (action === 'task' || action === 'stranger') {
+      volume.lineage = action === 'task' ? granted(volume.lineage, WRITER, '') : changed(volume.lineage)
       volume.writes.add(at)
-    } else if (act === 'copy' || act === 'copy while written') {
-      const both = captured(volume.lineage, STILL, act !== 'copy')
+    } else if (action === 'copy' || action === 'copy while written') {
+      const both = captured(volume.lineage, STILL, action !== 'copy')
       disks.push({ lineage: both.copy, writes: new Set(volume.writes), isCopy: true })
       volume.lineage = both.own
-      if (act !== 'copy') volume.writes.add(at)
-    } else if (act === 'install' && copy)
+      if (action !== 'copy') volume.writes.add(at)
+    } else if (action === 'install' && copy)
       disks.push({ lineage: installed('data', copy.lineage, next), writes: new Set(copy.writes), isCopy: false })
-    else if (act === 'archive') disks.push({ lineage: unpacked('data', next), writes: new Set([at]), isCopy: false })
-    else if (act === 'choose' && other !== volume) other.lineage = chosen(other.lineage, next)
-    else if (act === 'change kept copy' && copy) {
+    else if (action === 'archive') disks.push({ lineage: unpacked('data', next), writes: new Set([at]), isCopy: false })
+    else if (action === 'choose' && other !== volume) other.lineage = chosen(other.lineage, next)
+    else if (action === 'change kept copy' && copy) {
       const lineage = changed(branchedOff({ ...copy.lineage, stamp: `k${at}` }))
       disks.push({ lineage, writes: new Set([...copy.writes, at]), isCopy: false })
     }
@@ -77,7 +77,7 @@ function play(steps: readonly (readonly [(typeof ACTS)[number], number, number])
 
 t.test('data never seems to have a write that it lacks, and no two replace each other', async (t) => {
   let contained = 0
-  const step = fc.tuple(fc.constantFrom(...ACTS), fc.nat(9), fc.nat(9))
+  const step = fc.tuple(fc.constantFrom(...ACTIONS), fc.nat(9), fc.nat(9))
   const holds = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
     const disks = play(steps)
     return disks.every((one) =>

@@ -6,7 +6,7 @@ import { createServer, get, type IncomingMessage } from 'node:http'
 import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
-import type { Act } from '../../src/api/page/acts.ts'
+import type { PageAction } from '../../src/api/page/actions.ts'
 import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { openStream, streamResult } from '../support/page-stream.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
@@ -84,10 +84,10 @@ t.test('the start fails with its cause on a Docker Engine, an old swarmd and a w
   t.match(await served.swarmctl(['ui']), { exitCode: 1, stderr: /Use "swarmctl swarm init"/ })
 })
 
-t.test('a file is deployed only after its plan, and closing an act ends only its wait', async (t) => {
+t.test('a file is deployed only after its plan, and closing an action ends only its wait', async (t) => {
   const folder = t.testdir()
   const { address } = await startUi(t, host, { environment: { TMPDIR: folder } })
-  const run = (act: Act) => streamResult(address, { kind: 'act', act })
+  const run = (action: PageAction) => streamResult(address, { kind: 'act', act: action })
   // An image with a digest is not looked up in a registry.
   const file = `services:\n  web:\n    image: localhost/ok@sha256:${'0'.repeat(64)}\n`
   const fields = { stack: 'shop', file, prune: false }

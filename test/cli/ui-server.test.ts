@@ -11,7 +11,7 @@ import { LIMITS } from '../../src/api/limits.ts'
 import { readDockerConfig } from '../../src/cli/docker/docker-config.ts'
 import { globalFlags } from '../../src/cli/line/global-flags.ts'
 import { parse } from '../../src/cli/line/parse.ts'
-import { Acts } from '../../src/cli/ui/acts.ts'
+import { ActionRunner } from '../../src/cli/ui/action-runner.ts'
 import { Connection } from '../../src/cli/ui/connection.ts'
 import { pageFiles } from '../../src/cli/ui/page-files.ts'
 import { PageServer } from '../../src/cli/ui/page-server.ts'
@@ -36,7 +36,7 @@ function connect(words: readonly string[], clock: Clock = new SystemClock({ unre
 async function serve(t: Test, socket = roles.socketOf('admin'), clock: Clock = new SystemClock({ unref: true })) {
   const server = new PageServer({
     connection: connect(['-H', `unix://${socket}`], clock),
-    acts: new Acts({ program: ['true'], environment: { HOME: '/home/ann', PASSWORD: 'x' }, folder }),
+    actions: new ActionRunner({ program: ['true'], environment: { HOME: '/home/ann', PASSWORD: 'x' }, folder }),
     files: pageFiles({ 'index.html': '<p>page', 'page.js': '1' }),
     clock,
     random: new SystemRandom(),
@@ -258,19 +258,19 @@ soakTest('streams and messages have limits', async (t) => {
 
 t.test('a wrong order is refused with its cause', async (t) => {
   const { address } = await serve(t)
-  const act = (act: unknown) => ({ kind: 'act', act })
+  const action = (action: unknown) => ({ kind: 'act', act: action })
   const cases: readonly (readonly [unknown, RegExp])[] = [
     [null, /invalid message/],
     [{ kind: 'post' }, /invalid kind/],
-    [act({ kind: 'remove', service: 'web' }), /invalid kind/],
-    [act({ kind: 'restart', service: '--image=other' }), /invalid service/],
-    [act({ kind: 'drain', node: '-h' }), /invalid node/],
-    [act({ kind: 'run-job', service: '' }), /invalid service/],
-    [act({ kind: 'scale', service: 'web=0', replicas: 1 }), /invalid service/],
-    [act({ kind: 'scale', service: 'web', replicas: -1 }), /invalid replicas/],
-    [act({ kind: 'scale', service: 'web', replicas: '1' }), /invalid replicas/],
-    [act({ kind: 'roll-back-stack', stack: 'shop', release: 1.5 }), /invalid release/],
-    [act({ kind: 'plan', stack: 'shop', file: 'x'.repeat(LIMITS.textFileBytes + 1), prune: false }), /invalid file/],
+    [action({ kind: 'remove', service: 'web' }), /invalid kind/],
+    [action({ kind: 'restart', service: '--image=other' }), /invalid service/],
+    [action({ kind: 'drain', node: '-h' }), /invalid node/],
+    [action({ kind: 'run-job', service: '' }), /invalid service/],
+    [action({ kind: 'scale', service: 'web=0', replicas: 1 }), /invalid service/],
+    [action({ kind: 'scale', service: 'web', replicas: -1 }), /invalid replicas/],
+    [action({ kind: 'scale', service: 'web', replicas: '1' }), /invalid replicas/],
+    [action({ kind: 'roll-back-stack', stack: 'shop', release: 1.5 }), /invalid release/],
+    [action({ kind: 'plan', stack: 'shop', file: 'x'.repeat(LIMITS.textFileBytes + 1), prune: false }), /invalid file/],
     [{ kind: 'terminal', taskId: 'x', size: { rows: 0, columns: 80 } }, /invalid rows/],
   ]
   for (const [order, error] of cases) t.match(await streamResult(address, order), { exitCode: 1, error })

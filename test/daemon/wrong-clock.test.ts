@@ -150,7 +150,7 @@ t.test(
     const clock = new VirtualClock()
     const files = new Map<string, Buffer>()
     const engine = new SimulatedLogs()
-    const lifeWith = async (taskIds: readonly string[], act?: (keeper: LogKeeper) => Promise<unknown>) => {
+    const lifeWith = async (taskIds: readonly string[], action?: (keeper: LogKeeper) => Promise<unknown>) => {
       const life = new AbortController()
       const parts = { executor: engine, safeguards: engine, pressure: () => [], clock, log: silentLog }
       const keeper = new LogKeeper({ ...parts, folder: memoryFolder(files, async () => {}) })
@@ -162,7 +162,7 @@ t.test(
         (id) => aTask(id, 'web'),
       )
       await clock.advance(HOUR_MS)
-      if (act) await clock.wait(act(keeper), HOUR_MS)
+      if (action) await clock.wait(action(keeper), HOUR_MS)
       life.abort()
       return [...keeper.shelf.logs.keys()]
     }

@@ -1,4 +1,4 @@
-// The page of `swarmctl ui` in headless Chromium, on real containers. soak/page has faults, all acts, ssh, TLS and a large cluster.
+// The page of `swarmctl ui` in headless Chromium, on real containers. soak/page has faults, all actions, ssh, TLS and a large cluster.
 
 import t from 'tap'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
@@ -124,7 +124,7 @@ soakTest('a shell follows the size of its terminal, and ends with its socket', a
   t.match(await second.ended, { exitCode: 7 })
 })
 
-soakTest('a viewer sees his stack, and is offered no act', async (t) => {
+soakTest('a viewer sees his stack, and is offered no action', async (t) => {
   await cluster.swarmctl(manager, 'user', 'create', '--role', 'viewer', '--stack', 'page', 'pagevera')
   t.teardown(() => cluster.api(manager, 'DELETE', '/swarmd/users/pagevera'))
   const viewer = await startUi(t, [...host, '--as', 'pagevera'])

@@ -172,7 +172,7 @@ t.test('a new leader at any moment neither repeats nor loses a step', async (t) 
         shop.cluster.elect()
       }
     }
-    for (const act of [unrest, finishStep, unrest, finishStep, unrest]) await act(shop)
+    for (const action of [unrest, finishStep, unrest, finishStep, unrest]) await action(shop)
     t.same([(await shop.endOf(release)).state, stepRuns(shop).length, stepJobs(shop).length], ['live', 2, 0])
   }
 })

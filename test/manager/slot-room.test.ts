@@ -162,13 +162,13 @@ t.test('a slot gives up the room that it cannot use', (t) => {
     'too large a successor': (b) => succeed(b, cpus(5)),
     'a smaller node': (b) => b.changeNode('n1', () => ({ description: { Resources: { NanoCPUs: 2e9 } } })),
   }
-  for (const [name, act] of Object.entries(cases)) {
+  for (const [name, action] of Object.entries(cases)) {
     const b = new SchedulingBench(['n1'])
     b.run('old', 'db', cpus(3))
     b.add('neighbour', 'web', cpus(2))
     b.report('old', 'failed')
     const before = b.placeOf('neighbour')
-    act(b)
+    action(b)
     t.same([before, b.placeOf('neighbour')], ['', 'n1'], name)
   }
   t.end()

@@ -92,10 +92,10 @@ t.test('an update without a place for the successor waits, says why, and can be 
       /n1: host-mode port already in use/,
     ],
   ]
-  for (const [spec, act, reason] of cases) {
+  for (const [spec, action, reason] of cases) {
     const c = await start(t, spec)
     const before = ids(c)
-    await act(c)
+    await action(c)
     await c.clock.advance(LONG_MS)
     c.elect() // the constraint enforcer looks at every node again
     const writes = c.events.length

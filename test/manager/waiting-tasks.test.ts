@@ -55,7 +55,7 @@ t.test('a neighbour that waits for the room of a database never gets it', async 
     { ...replicatedSpec(1, { EndpointSpec: { Ports } }), Mode: { Global: {} } },
   ]
   const spec = { Name: 'default', Orchestration: { TaskHistoryRetentionLimit: 0 } }
-  for (const [name, act] of Object.entries(cases)) {
+  for (const [name, action] of Object.entries(cases)) {
     for (const [at, service] of specs.entries()) {
       const c = await start(t, 1, { spec, featureLevel: 11 + at })
       await c.create('db', service)
@@ -63,7 +63,7 @@ t.test('a neighbour that waits for the room of a database never gets it', async 
       await c.create('a-neighbour', service)
       await c.clock.advance(1_000)
       const [old] = c.running('db')
-      await act(c)
+      await action(c)
       await c.clock.advance(300_000)
       t.same([c.running('db').length, c.running('a-neighbour').length], [1, 0], name)
       t.equal(c.tasks('db').length, 1, 'the history is trimmed afterwards')

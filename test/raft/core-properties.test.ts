@@ -206,22 +206,22 @@ t.test('the log counts its bytes through appends, replacements, commits and comp
       const log = new RaftLog(EMPTY_STATE)
       let term = 1
       const between = (low: number, high: number, share: number) => low + Math.floor(((high - low) * share) / 100)
-      for (const act of actions) {
-        if (act.kind === 'append') log.append(term, 'normal', new Uint8Array(act.size))
-        else if (act.kind === 'overwrite') {
-          const previous = Math.max(log.lastIndex - act.back, log.commit)
-          const entry: Entry = { index: previous + 1, term: ++term, kind: 'normal', data: new Uint8Array(act.size) }
+      for (const action of actions) {
+        if (action.kind === 'append') log.append(term, 'normal', new Uint8Array(action.size))
+        else if (action.kind === 'overwrite') {
+          const previous = Math.max(log.lastIndex - action.back, log.commit)
+          const entry: Entry = { index: previous + 1, term: ++term, kind: 'normal', data: new Uint8Array(action.size) }
           log.appendAfter(previous, log.termAt(previous)!, [entry])
-        } else if (act.kind === 'commit') {
+        } else if (action.kind === 'commit') {
           log.takeUnwritten()
           log.written(log.lastIndex)
-          log.commitTo(between(log.commit, log.lastIndex, act.share))
+          log.commitTo(between(log.commit, log.lastIndex, action.share))
           log.takeCommitted(Infinity)
           log.appliedTo(log.commit)
         } else if (log.applied > 0) {
-          const index = between(log.snapshot.index, log.applied, act.share)
+          const index = between(log.snapshot.index, log.applied, action.share)
           const meta = { index, term: log.termAt(index) ?? 0, conf: EMPTY_CONF }
-          log.compact(meta, between(log.firstIndex, index + 1, act.share))
+          log.compact(meta, between(log.firstIndex, index + 1, action.share))
         }
       }
       const sizeOf = (from: number) => {

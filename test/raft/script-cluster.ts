@@ -155,10 +155,10 @@ export class ScriptCluster {
     this.#waiting = this.#waiting.filter((message) => message.from !== member.id && message.to !== member.id)
   }
 
-  #input(id: RaftId, act: (core: RaftCore) => void): void {
+  #input(id: RaftId, action: (core: RaftCore) => void): void {
     const member = this.#member(id)
     if (!member.core) return
-    act(member.core)
+    action(member.core)
     this.#pump(member)
   }
 

@@ -83,17 +83,17 @@ export class ClusterFaults {
   }
 
   /** Acts at random times while faults last, on average every `meanMs`. */
-  #every(meanMs: number, act: () => void): void {
+  #every(meanMs: number, action: () => void): void {
     if (meanMs === Infinity) return
     this.#options.clock.setTimer(-Math.log(1 - this.#random.float()) * meanMs, () => {
       if (!this.#active) return
-      act()
-      this.#every(meanMs, act)
+      action()
+      this.#every(meanMs, action)
     })
   }
 
-  #later(mostMs: number, act: () => void): void {
-    this.#options.clock.setTimer(this.#random.float() * mostMs, act)
+  #later(mostMs: number, action: () => void): void {
+    this.#options.clock.setTimer(this.#random.float() * mostMs, action)
   }
 
   /** Prefers the leader. */

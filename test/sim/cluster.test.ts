@@ -176,14 +176,14 @@ soakTest('a seed repeats its run exactly', async (t) => {
 })
 
 t.test('the checkers detect the errors that they are for', async (t) => {
-  const broken = (property: string, act: (checkers: ClusterCheckers, store: Store) => void) => {
+  const broken = (property: string, action: (checkers: ClusterCheckers, store: Store) => void) => {
     const checkers = new ClusterCheckers()
     const store = new Store()
     const watch = (name: string, watched: Store) =>
       watched.subscribe((events) => checkers.observe(name, watched, events, () => {}))
     watch('m1', store)
     try {
-      act(checkers, store)
+      action(checkers, store)
       t.fail(`nothing was seen: ${property}`)
     } catch (error) {
       t.ok(error instanceof ClusterViolation && error.property === property, property)

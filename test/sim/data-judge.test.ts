@@ -141,12 +141,12 @@ class Play {
 
 /** The violation that the judge finds, or `allowed`. */
 async function verdict(
-  act: (play: Play) => Promise<unknown>,
+  action: (play: Play) => Promise<unknown>,
   labels: Labels = {},
   spec: ServiceSpec = {},
 ): Promise<string> {
   const play = new Play(labels, spec)
-  await act(play).catch((error: unknown) => play.cluster.fail(error))
+  await action(play).catch((error: unknown) => play.cluster.fail(error))
   await play.pass(2_000)
   return play.cluster.failure?.message ?? 'allowed'
 }
@@ -210,11 +210,11 @@ t.test('a slot keeps its claim while it borrows, and when its node goes', async 
 })
 
 t.test('after a restore, only data on a node of the cluster counts', async (t) => {
-  const restored = (act: (play: Play) => void) =>
+  const restored = (action: (play: Play) => void) =>
     verdict(async (play) => {
       await play.ran('w2')
       play.rewind()
-      act(play)
+      action(play)
       await play.run('w3')
     })
   t.match(await restored(() => {}), /an empty data on w3/)

@@ -129,9 +129,9 @@ export class SimMember {
   }
 
   /** Passes an input to the core and processes the results; does nothing while the member is down. */
-  input(act: (core: RaftCore) => void): void {
+  input(action: (core: RaftCore) => void): void {
     if (!this.#core) return
-    act(this.#core)
+    action(this.#core)
     this.#pump()
   }
 
@@ -140,11 +140,11 @@ export class SimMember {
     this.input((core) => core.step(message))
   }
 
-  /** Runs `act` after `delayMs`, unless the member has crashed in the meantime. */
-  later(delayMs: number, act: () => void): void {
+  /** Runs `action` after `delayMs`, unless the member has crashed in the meantime. */
+  later(delayMs: number, action: () => void): void {
     const life = this.#life
     this.#environment.events.after(delayMs, () => {
-      if (life === this.#life) act()
+      if (life === this.#life) action()
     })
   }
 

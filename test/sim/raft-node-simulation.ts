@@ -249,12 +249,12 @@ class NodeSimulation {
     for (let client = 0; client < clients; client++) this.#clientLater(thinkMs)
   }
 
-  #every(meanMs: number, act: () => void): void {
+  #every(meanMs: number, action: () => void): void {
     if (meanMs === Infinity) return
     this.#clock.setTimer(-Math.log(1 - this.#random.float()) * meanMs, () => {
       if (this.#healed || this.#failure) return
-      act()
-      this.#every(meanMs, act)
+      action()
+      this.#every(meanMs, action)
     })
   }
 

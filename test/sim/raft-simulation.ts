@@ -146,12 +146,12 @@ class Simulation {
   }
 
   /** Acts at random times while faults last, on average every `meanMs`. */
-  #every(meanMs: number, act: () => void): void {
+  #every(meanMs: number, action: () => void): void {
     if (meanMs === Infinity) return
     this.#events.after(-Math.log(1 - this.#random.float()) * meanMs, () => {
       if (this.#healed) return
-      act()
-      this.#every(meanMs, act)
+      action()
+      this.#every(meanMs, action)
     })
   }
 

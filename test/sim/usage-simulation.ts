@@ -109,7 +109,7 @@ class UsageRun {
   #operate(machine: UsageMachine): unknown {
     const { network } = this.world
     const startTask = () => this.#startTask(machine)
-    const act = (what: string, work: () => unknown) => () => {
+    const action = (what: string, work: () => unknown) => () => {
       this.#trace(`${machine.id}: ${what}`)
       return work()
     }
@@ -123,21 +123,21 @@ class UsageRun {
       () => this.#judgePresent(false),
       () => this.#judgePresent(false),
       () => this.#judgeRights(),
-      act('a task crashes', () =>
+      action('a task crashes', () =>
         machine
           .living()
           .slice(0, 1)
           .map(({ task }) => machine.engine.crash(task.id, 1)),
       ),
-      act('swarmd stops or starts', () => (machine.isUp ? this.#stop(machine) : this.#start(machine))),
-      act('swarmd restarts', async () => this.#stop(machine).then(() => this.#start(machine))),
-      act('its link is cut', () => network.cut(machine.id, 'm1')),
-      act('all links heal', () => network.healAll()),
-      act(
+      action('swarmd stops or starts', () => (machine.isUp ? this.#stop(machine) : this.#start(machine))),
+      action('swarmd restarts', async () => this.#stop(machine).then(() => this.#start(machine))),
+      action('its link is cut', () => network.cut(machine.id, 'm1')),
+      action('all links heal', () => network.healAll()),
+      action(
         'its clock steps',
         () => (machine.aheadMs += this.#pick([-HOUR_MS, 100_000, machine.isUp ? 50 * HOUR_MS : 0])),
       ),
-      act('its disk fills or empties', () => (machine.isShortOfDisk = this.#random.below(4) === 0)),
+      action('its disk fills or empties', () => (machine.isShortOfDisk = this.#random.below(4) === 0)),
     ])()
   }
 

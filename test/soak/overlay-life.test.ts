@@ -54,7 +54,7 @@ await cluster.docker(
 )
 await running('life-web', 2)
 
-for (const [how, act] of [
+for (const [how, action] of [
   [
     'a kill',
     async () => {
@@ -72,7 +72,7 @@ for (const [how, act] of [
     const outer = steady(lab.clientArgv([]), 'tcp', n2.address, PORT)
     for (const { end } of [inner, outer]) t.teardown(end)
     await cluster.waitFor('both connections answer', async () => inner.answers() > 1 && outer.answers() > 1, WAIT_MS)
-    await act()
+    await action()
     const seen = { inner: inner.answers(), outer: outer.answers() }
     await cluster.waitFor(
       'both go on',

@@ -1,4 +1,4 @@
-// The page in headless Chromium on a real lab: every act, faults, ssh and TLS, a phone, the keyboard, and 1,000 tasks on 50 nodes.
+// The page in headless Chromium on a real lab: every action, faults, ssh and TLS, a phone, the keyboard, and 1,000 tasks on 50 nodes.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -70,7 +70,7 @@ async function confirm(page: Page, verb: string): Promise<string> {
   return text
 }
 
-async function act(page: Page, verb: string, object: string): Promise<string> {
+async function runAction(page: Page, verb: string, object: string): Promise<string> {
   await page
     .getByRole('button', { name: `${verb} ${object}`, exact: true })
     .first()
@@ -107,7 +107,7 @@ async function shellAnswers(address: string): Promise<string> {
   return (await shell.ended).output
 }
 
-t.test('every act does what its command does', async (t) => {
+t.test('every action does what its command does', async (t) => {
   const page = await browser.open(t, address)
   await planFile(page, 'services: { web: { image: busybox, env_file: a.env } }')
   await page.getByText('env_file names another file').waitFor()
@@ -121,28 +121,28 @@ t.test('every act does what its command does', async (t) => {
   }
   await page.goto(`${address}#/stack/shop`)
   await page.getByRole('region', { name: 'Releases' }).getByText('superseded').click()
-  await act(page, 'Roll back', 'shop to release 1')
+  await runAction(page, 'Roll back', 'shop to release 1')
   t.equal(await word(), '[WORD=one]')
-  t.match(await act(page, 'Run', 'shop_report'), 'the report is done')
+  t.match(await runAction(page, 'Run', 'shop_report'), 'the report is done')
   t.same(await violations(page), [])
 
   await page.goto(`${address}#/service/shop_web`)
-  await act(page, 'Restart', 'shop_web')
+  await runAction(page, 'Restart', 'shop_web')
   t.equal(await inspect('{{.Spec.TaskTemplate.ForceUpdate}}'), '1')
   await page.getByRole('button', { name: 'Scale shop_web' }).click()
   await page.getByRole('spinbutton', { name: 'Replicas' }).fill('4')
   t.match(await confirm(page, 'Scale'), 'service scale shop_web=4')
   t.equal(await inspect('{{.Spec.Mode.Replicated.Replicas}}'), '4')
-  await act(page, 'Roll back', 'shop_web')
+  await runAction(page, 'Roll back', 'shop_web')
   t.equal(await inspect('{{.Spec.Mode.Replicated.Replicas}}'), '3')
 })
 
 t.test('a drained node loses its tiles', async (t) => {
   const page = await browser.open(t, address)
   await tasksOn(page, n2).first().waitFor()
-  await act(page, 'Drain', 'n2')
+  await runAction(page, 'Drain', 'n2')
   await tasksOn(page, n2).first().waitFor({ state: 'detached' })
-  await act(page, 'Activate', 'n2')
+  await runAction(page, 'Activate', 'n2')
   t.equal(await swarmctl('node', 'inspect', '--format', '{{.Spec.Availability}}', 'n2'), 'active')
 })
 
@@ -214,7 +214,7 @@ t.test('over ssh, with more streams than ssh has connections', async (t) => {
   for (let count = 0; count < 5; count++)
     await (await openStream(far, { kind: 'get', path: 'swarmd/overview?follow=1' })).until(/Complete/)
   const page = await browser.open(t, `${far}#/service/shop_web`)
-  t.match(await act(page, 'Restart', 'shop_web'), `-H ssh://root@${n1.address}`)
+  t.match(await runAction(page, 'Restart', 'shop_web'), `-H ssh://root@${n1.address}`)
   t.match(await shellAnswers(far), '42')
 })
 
@@ -248,7 +248,7 @@ t.test('over TLS as an operator: a lost manager, then a lost node, then a lost r
     .first()
     .waitFor()
   await page.goto(`${far}#/service/shop_web`)
-  t.match(await act(page, 'Restart', 'shop_web'), '--context prod')
+  t.match(await runAction(page, 'Restart', 'shop_web'), '--context prod')
   await n3.boot()
 
   await swarmctl('user', 'update', '--role', 'viewer', 'olga')

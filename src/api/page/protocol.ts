@@ -3,7 +3,7 @@
 // The page's address is `/TOKEN/`, and all its requests are relative to it, such as `api/swarmd/status`. A cookie would not do: browsers
 // send it to every port of the host. Streams use one WebSocket each, because a browser opens only six HTTP connections to a server.
 
-import type { Act } from './acts.ts'
+import type { PageAction } from './actions.ts'
 
 /** The WebSocket's subprotocols are this one and the token. */
 export const SOCKET = { path: '/socket', protocol: 'swarmctl-page' } as const
@@ -12,8 +12,8 @@ export const SOCKET = { path: '/socket', protocol: 'swarmctl-page' } as const
 export type StreamOrder =
   /** the body of a GET request of the API */
   | { readonly kind: 'get'; readonly path: string }
-  /** the output of the act's command; closing the socket ends only the wait, as Ctrl-C would */
-  | { readonly kind: 'act'; readonly act: Act }
+  /** the output of the action's command; closing the socket ends only the wait, as Ctrl-C would */
+  | { readonly kind: 'act'; readonly act: PageAction }
   /** a shell in a task; the page's binary messages are its input */
   | { readonly kind: 'terminal'; readonly taskId: string; readonly size: TerminalSize }
 

@@ -12,7 +12,7 @@ import { SystemRandom } from '../../lib/random.ts'
 import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, parsed, switchType } from '../line/flags.ts'
-import { Acts } from './acts.ts'
+import { ActionRunner } from './action-runner.ts'
 import { Connection } from './connection.ts'
 import { openBrowser } from './open-browser.ts'
 import { bundledPage } from './page-files.ts'
@@ -34,8 +34,8 @@ async function run(context: Context, flags: Flags): Promise<void> {
   context.interrupted().addEventListener('abort', end)
   process.once('SIGTERM', end).once('SIGHUP', end)
   const program = [nodeProgram(), '--', process.argv[1] ?? '', ...connection.fixedFlags]
-  const acts = new Acts({ program, environment: connection.fixedEnvironment, folder })
-  const server = new PageServer({ connection, acts, files, clock, random: new SystemRandom() })
+  const actions = new ActionRunner({ program, environment: connection.fixedEnvironment, folder })
+  const server = new PageServer({ connection, actions, files, clock, random: new SystemRandom() })
   try {
     const { address, entrance } = await server.listen(parseUint(flags.maybe('port') ?? '0', 10, 16))
     stdout.write(`${address}\n`)

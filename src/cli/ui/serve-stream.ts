@@ -6,7 +6,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Acts } from './acts.ts'
+import type { ActionRunner } from './action-runner.ts'
 import type { Connection } from './connection.ts'
 import { readablePath } from './guards.ts'
 import { PageSocket } from './page-socket.ts'
@@ -15,7 +15,7 @@ import { runTerminal } from './terminal.ts'
 
 export interface StreamSources {
   readonly connection: Connection
-  readonly acts: Acts
+  readonly actions: ActionRunner
   readonly clock: Clock
 }
 
@@ -49,7 +49,7 @@ function serve(order: StreamOrder, socket: PageSocket, sources: StreamSources): 
     case 'get':
       return relay(order.path, socket, sources)
     case 'act':
-      return sources.acts.run(order.act, socket)
+      return sources.actions.run(order.act, socket)
     case 'terminal':
       return sources.connection.use((client) => runTerminal(order, socket, client, sources.clock))
   }

@@ -1,7 +1,7 @@
 // Reads the messages of the page.
 
 import { LIMITS } from '../../api/limits.ts'
-import { type Act, PLAN_CHOICES } from '../../api/page/acts.ts'
+import { type PageAction, PLAN_CHOICES } from '../../api/page/actions.ts'
 import type { StreamOrder, TerminalSize } from '../../api/page/protocol.ts'
 import { isRecord } from '../../api/spec-equality.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -16,7 +16,7 @@ const MAX_TERMINAL_CELLS = 65_535
 export function parseOrder(message: string | Buffer): StreamOrder {
   const order = parseFields(message)
   if (order.kind === 'get') return { kind: 'get', path: text(order, 'path') }
-  if (order.kind === 'act') return { kind: 'act', act: act(fields(order.act)) }
+  if (order.kind === 'act') return { kind: 'act', act: parseAction(fields(order.act)) }
   if (order.kind === 'terminal')
     return { kind: 'terminal', taskId: name(order, 'taskId'), size: size(fields(order.size)) }
   throw invalid('kind', 'get, act or terminal')
@@ -27,8 +27,8 @@ export function parseSize(message: string): TerminalSize {
   return size(parseFields(message))
 }
 
-function act(given: Fields): Act {
-  const kind = given.kind as Act['kind']
+function parseAction(given: Fields): PageAction {
+  const kind = given.kind as PageAction['kind']
   switch (kind) {
     case 'scale':
       return { kind, service: name(given, 'service'), replicas: whole(given, 'replicas', 0) }

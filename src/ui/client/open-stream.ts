@@ -1,4 +1,4 @@
-// Opens a stream of `swarmctl ui`: a followed request, an act or a terminal.
+// Opens a stream of `swarmctl ui`: a followed request, an action or a terminal.
 
 import {
   SOCKET,

@@ -10,7 +10,7 @@ import { useJson } from '../client/use-json.ts'
 import { columnsOf } from '../model/board.ts'
 import { brokenPathsOf, nodeCondition } from '../model/conditions.ts'
 import { OVERVIEW_LINK } from '../model/place.ts'
-import { NodeAct, TaskTiles } from '../overview/node-board.tsx'
+import { NodeAction, TaskTiles } from '../overview/node-board.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
 import { PageHead } from '../parts/page-head.tsx'
@@ -38,7 +38,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
         condition={nodeCondition(node)}
         facts={[Role, Address && <code key="address">{Address}</code>]}
       >
-        <NodeAct node={node} />
+        <NodeAction node={node} />
       </PageHead>
       {problems.length > 0 && (
         <Card title="Problems">

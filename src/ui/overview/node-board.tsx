@@ -5,7 +5,7 @@ import { useMemo, useState } from 'preact/hooks'
 import type { OverviewNode } from '../../api/observe/overview.ts'
 import type { UsageJson, UsageRowJson } from '../../api/observe/usage.ts'
 import { countText } from '../../lib/count-text.ts'
-import { ActButton } from '../acts/act-button.tsx'
+import { ActionButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
 import { type Column, columnsOf, firstOf, type Tile, tally } from '../model/board.ts'
@@ -86,7 +86,7 @@ function NodeColumn({ node, tiles, usage, isDense }: NodeColumnProps): VNode {
           {shown.length < tiles.length && `${shown.length} of `}
           {countText(tiles.length, 'task')}
         </span>
-        {node && <NodeAct node={node} isSmall />}
+        {node && <NodeAction node={node} isSmall />}
       </div>
     </div>
   )
@@ -124,12 +124,18 @@ function NodeFacts({ node, usage }: { readonly node: OverviewNode; readonly usag
   )
 }
 
-export function NodeAct({ node, isSmall = false }: { readonly node: OverviewNode; readonly isSmall?: boolean }): VNode {
+export function NodeAction({
+  node,
+  isSmall = false,
+}: {
+  readonly node: OverviewNode
+  readonly isSmall?: boolean
+}): VNode {
   const { nodes } = useCluster().picture
   // A machine that has joined again shares its name with its old node.
   const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
   const kind = node.Availability === 'active' ? 'drain' : 'activate'
-  return <ActButton act={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall={isSmall} />
+  return <ActionButton action={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall={isSmall} />
 }
 
 interface TaskTileProps {

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import type { StatusJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/count-text.ts'
-import { DeployButton } from '../acts/act-button.tsx'
+import { DeployButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
 import { Card } from '../parts/card.tsx'
 import { Icon } from '../parts/icon.tsx'

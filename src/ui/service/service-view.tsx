@@ -6,7 +6,7 @@ import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { WhyJson } from '../../api/why.ts'
 import { countText } from '../../lib/count-text.ts'
-import { ActButton } from '../acts/act-button.tsx'
+import { ActionButton } from '../actions/action-button.tsx'
 import { apiPath } from '../client/get-json.ts'
 import { useCluster, useMay } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
@@ -64,9 +64,9 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
           Ports.length > 0 && <code>{Ports.join(', ')}</code>,
         ]}
       >
-        {Mode === 'replicated' && <ActButton act={{ kind: 'scale', service: Name, replicas: Desired }} />}
-        <ActButton act={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />
-        {details?.PreviousSpec && <ActButton act={{ kind: 'roll-back', service: Name }} />}
+        {Mode === 'replicated' && <ActionButton action={{ kind: 'scale', service: Name, replicas: Desired }} />}
+        <ActionButton action={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />
+        {details?.PreviousSpec && <ActionButton action={{ kind: 'roll-back', service: Name }} />}
       </PageHead>
       {problems.length > 0 && (
         <Card title="Problems">

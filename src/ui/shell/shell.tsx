@@ -7,7 +7,7 @@ import type { PageSession } from '../../api/page/protocol.ts'
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { ActHost } from '../acts/act-button.tsx'
+import { ActionHost } from '../actions/action-button.tsx'
 import { getJson } from '../client/get-json.ts'
 import { ClusterContext, useCluster } from '../client/use-cluster.ts'
 import { type Loaded, useJson } from '../client/use-json.ts'
@@ -44,13 +44,13 @@ export function Shell(): VNode {
   }
   return (
     <ClusterContext.Provider value={{ picture, isLive: !lost, status, user: user.value, session: session.value }}>
-      <ActHost>
+      <ActionHost>
         <Sidebar place={place} isLive={!lost} onSkip={() => main.current?.focus()} />
         <main ref={main} tabIndex={-1} class={lost && 'stale'}>
           {lost && <Lost lost={lost} />}
           <View key={location.hash} place={place} />
         </main>
-      </ActHost>
+      </ActionHost>
     </ClusterContext.Provider>
   )
 }

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import type { JobJson } from '../../api/cron/json.ts'
-import { ActButton } from '../acts/act-button.tsx'
+import { ActionButton } from '../actions/action-button.tsx'
 import { runCondition } from '../model/conditions.ts'
 import { shortName } from '../model/picture.ts'
 import { linkTo } from '../model/place.ts'
@@ -27,7 +27,7 @@ export function JobTable({ jobs, stack }: { readonly jobs: readonly JobJson[]; r
           <td>
             <div class="spread">
               <span>{Next ? <Ago time={Next} /> : PausedBy ? `paused by ${PausedBy}` : '–'}</span>
-              <ActButton act={{ kind: 'run-job', service: Name }} isSmall />
+              <ActionButton action={{ kind: 'run-job', service: Name }} isSmall />
             </div>
           </td>
         </tr>

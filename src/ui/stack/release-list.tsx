@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ReleaseJson } from '../../api/releases/json.ts'
-import { ActButton } from '../acts/act-button.tsx'
+import { ActionButton } from '../actions/action-button.tsx'
 import type { Condition, Tone } from '../model/conditions.ts'
 import { shortName } from '../model/picture.ts'
 import { summaryOf } from '../model/release-text.ts'
@@ -65,7 +65,9 @@ function Release({ release, before, isNewest }: ReleaseProps): VNode {
               </p>
             ))}
             <ReleaseChanges release={release} before={before} />
-            {State === 'superseded' && <ActButton act={{ kind: 'roll-back-stack', stack: Stack, release: number }} />}
+            {State === 'superseded' && (
+              <ActionButton action={{ kind: 'roll-back-stack', stack: Stack, release: number }} />
+            )}
           </div>
         )}
       </details>

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/acts.ts'
+import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/actions.ts'
 import { CHANGES_EXIT_CODE } from '../../api/stack-plan.ts'
 import { shellText } from '../../lib/shell-text.ts'
 import { Command } from '../parts/command.tsx'
@@ -35,7 +35,7 @@ export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNo
     start()
   }
   const next = planExitCode(run) === CHANGES_EXIT_CODE ? 'deploy' : 'plan'
-  const isDeployed = run?.act.kind === 'deploy' && run.end?.exitCode === 0
+  const isDeployed = run?.action.kind === 'deploy' && run.end?.exitCode === 0
   useLayoutEffect(() => {
     if (isDeployed) drafts.delete(stack)
     else drafts.set(stack, fields)
@@ -45,11 +45,11 @@ export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNo
     if (isDeployed) onClose()
     else if (!isBusy) start({ kind: next, ...fields })
   }
-  const shown = run?.act.kind === 'deploy' ? 'deploy' : next
+  const shown = run?.action.kind === 'deploy' ? 'deploy' : next
   return (
     <Dialog title={stack ? `Deploy a file to ${stack}` : 'Deploy a file'} isWide onClose={onClose}>
       <form onSubmit={submit}>
-        <fieldset disabled={isBusy && run.act.kind === 'deploy'}>
+        <fieldset disabled={isBusy && run.action.kind === 'deploy'}>
           <div class="fields">
             {stack === '' && (
               <label class="field">
@@ -101,7 +101,7 @@ export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNo
         <div class="buttons">
           {!isDeployed && (
             <button type="button" onClick={onClose}>
-              {run?.act.kind === 'deploy' ? 'Close' : 'Cancel'}
+              {run?.action.kind === 'deploy' ? 'Close' : 'Cancel'}
             </button>
           )}
           <button type="submit" class={isDeployed ? undefined : 'primary'} aria-disabled={isBusy}>
@@ -114,7 +114,7 @@ export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNo
 }
 
 function planExitCode(run: Run | undefined): number | undefined {
-  return run?.act.kind === 'plan' && run.end?.error === undefined ? run.end?.exitCode : undefined
+  return run?.action.kind === 'plan' && run.end?.error === undefined ? run.end?.exitCode : undefined
 }
 
 function planVerdict(run: Run): string | undefined {

@@ -1,34 +1,40 @@
-// Asks before an act, shows its command, and then that command's output.
+// Asks before an action, shows its command, and then that command's output.
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { argumentsOf } from '../../api/page/acts.ts'
+import { argumentsOf } from '../../api/page/actions.ts'
 import { shellText } from '../../lib/shell-text.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Warning } from '../parts/warning.tsx'
-import { actTexts, type PlainAct } from './act-texts.ts'
+import { actionTexts, type PlainAction } from './action-texts.ts'
 import { RunOutput } from './run-output.tsx'
 import { usePreview } from './use-preview.tsx'
 import { useRun } from './use-run.ts'
 
-export function ActDialog({ act: offered, onClose }: { readonly act: PlainAct; readonly onClose: () => void }): VNode {
+export function ActionDialog({
+  action: offered,
+  onClose,
+}: {
+  readonly action: PlainAction
+  readonly onClose: () => void
+}): VNode {
   const [replicas, setReplicas] = useState(offered.kind === 'scale' ? String(offered.replicas) : '')
   const [run, start] = useRun()
-  const act = offered.kind === 'scale' && replicas !== '' ? { ...offered, replicas: Number(replicas) } : offered
-  const { verb, object, effect } = actTexts(act)
+  const action = offered.kind === 'scale' && replicas !== '' ? { ...offered, replicas: Number(replicas) } : offered
+  const { verb, object, effect } = actionTexts(action)
   const { changes, isReading = false, obstacle, accept } = usePreview(offered, run !== undefined)
   const isOff = isReading || obstacle !== undefined
   const submit = (event: Event): void => {
     event.preventDefault()
     if (run) onClose()
-    else if (!isOff) start(act)
+    else if (!isOff) start(action)
   }
   return (
     <Dialog title={`${verb} ${object}`} onClose={onClose}>
       <form onSubmit={submit}>
         <p class="muted">{effect}</p>
-        {act.kind === 'scale' && (
+        {action.kind === 'scale' && (
           <label class="field">
             Replicas
             <input
@@ -43,7 +49,7 @@ export function ActDialog({ act: offered, onClose }: { readonly act: PlainAct; r
         )}
         {obstacle && <Warning>{obstacle}</Warning>}
         {changes}
-        <Command line={shellText(['swarmctl', ...argumentsOf(act)])} />
+        <Command line={shellText(['swarmctl', ...argumentsOf(action)])} />
         {run && <RunOutput run={run} />}
         <div class="buttons">
           {!run && (

@@ -1,9 +1,9 @@
-// When the dialog of an act must turn its button off.
+// When the dialog of an action must turn its button off.
 
 import t from 'tap'
 import type { OverviewNode, OverviewService } from '../../src/api/observe/overview.ts'
-import type { Act } from '../../src/api/page/acts.ts'
-import { haveSpecsChanged, lossOf, subjectOf } from '../../src/ui/model/act-subject.ts'
+import type { PageAction } from '../../src/api/page/actions.ts'
+import { haveSpecsChanged, lossOf, subjectOf } from '../../src/ui/model/action-subject.ts'
 import { applyOverview, isOnLostNode, type Picture } from '../../src/ui/model/picture.ts'
 import { withNodeNames } from '../../src/ui/model/readable.ts'
 import { keptSlotName } from '../../src/ui/model/slots.ts'
@@ -15,20 +15,20 @@ const node = (ID: string, State: OverviewNode['State'] = 'ready'): OverviewNode 
 const pictureOf = (Services: readonly OverviewService[], Nodes: readonly OverviewNode[]): Picture =>
   applyOverview(undefined, { Complete: true, Nodes, Services, Tasks: [], Removed: [] })
 
-t.test('an act loses an object that is removed, or replaced under its name', async (t) => {
+t.test('an action loses an object that is removed, or replaced under its name', async (t) => {
   const opened = pictureOf([overviewService('web')], [node('a')])
   const replaced = pictureOf([overviewService('web', { ID: 'other' })], [node('b')])
-  const loss = (act: Act, now: Picture) => lossOf(subjectOf(act, opened), subjectOf(act, now))
-  const acts = {
+  const loss = (action: PageAction, now: Picture) => lossOf(subjectOf(action, opened), subjectOf(action, now))
+  const actions = {
     service: { kind: 'restart', service: 'web' },
     node: { kind: 'drain', node: 'n2' },
     stack: { kind: 'roll-back-stack', stack: 'shop', release: 1 },
   } as const
-  for (const [noun, act] of Object.entries(acts)) {
-    t.equal(loss(act, opened), undefined)
-    t.equal(loss(act, pictureOf([], [])), `This ${noun} was removed.`)
+  for (const [noun, action] of Object.entries(actions)) {
+    t.equal(loss(action, opened), undefined)
+    t.equal(loss(action, pictureOf([], [])), `This ${noun} was removed.`)
   }
-  for (const act of [acts.service, acts.node]) t.match(loss(act, replaced), 'another one has its name')
+  for (const action of [actions.service, actions.node]) t.match(loss(action, replaced), 'another one has its name')
   t.equal(loss({ kind: 'drain', node: 'a' }, opened), undefined)
 })
 

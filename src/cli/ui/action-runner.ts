@@ -1,4 +1,4 @@
-// Executes the page's acts. Each one is a process of swarmctl, so it does what the same command does in a terminal.
+// Executes the page's actions. Each one is a process of swarmctl, so it does what the same command does in a terminal.
 
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -7,13 +7,13 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
-import { type Act, argumentsOf } from '../../api/page/acts.ts'
+import { argumentsOf, type PageAction } from '../../api/page/actions.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flag.ts'
 import type { PageSocket } from './page-socket.ts'
 import { COMPOSE_FILE, requireSelfContained } from './self-contained.ts'
 
-export interface ActsOptions {
+export interface ActionRunnerOptions {
   /** swarmctl with its global flags */
   readonly program: readonly string[]
   readonly environment: Environment
@@ -21,59 +21,59 @@ export interface ActsOptions {
   readonly folder: string
 }
 
-type FileAct = Extract<Act, { readonly file: string }>
+type FileAction = Extract<PageAction, { readonly file: string }>
 
 /** as a shell reports a command that Ctrl-C has ended */
 const INTERRUPTED = 130
 
-export class Acts {
-  readonly #options: ActsOptions
-  /** the newest plans, by the digest of their acts */
+export class ActionRunner {
+  readonly #options: ActionRunnerOptions
+  /** the newest plans, by the digest of their actions */
   readonly #plans = new Map<string, Buffer>()
   #running = 0
 
-  constructor(options: ActsOptions) {
+  constructor(options: ActionRunnerOptions) {
     // It would select services of a file without the user seeing it.
     const { COMPOSE_PROFILES: _profiles, ...environment } = options.environment
     this.#options = { ...options, environment }
   }
 
   /** @returns the command's exit code */
-  async run(act: Act, socket: PageSocket): Promise<number> {
-    if (this.#running >= LIMITS.pageActs)
-      throw new CliError(`${LIMITS.pageActs} acts run already: wait until one has ended`)
+  async run(action: PageAction, socket: PageSocket): Promise<number> {
+    if (this.#running >= LIMITS.pageActions)
+      throw new CliError(`${LIMITS.pageActions} acts run already: wait until one has ended`)
     const folder = mkdtempSync(join(this.#options.folder, 'act-'))
     this.#running++
     try {
-      return await ('file' in act ? this.#withFile(act, folder, socket) : this.#command(act, folder, socket))
+      return await ('file' in action ? this.#withFile(action, folder, socket) : this.#command(action, folder, socket))
     } finally {
       this.#running--
       rmSync(folder, { recursive: true, force: true })
     }
   }
 
-  async #withFile(act: FileAct, folder: string, socket: PageSocket): Promise<number> {
+  async #withFile(action: FileAction, folder: string, socket: PageSocket): Promise<number> {
     const key = createHash('sha256')
-      .update(JSON.stringify([argumentsOf({ ...act, kind: 'plan' }), act.file]))
+      .update(JSON.stringify([argumentsOf({ ...action, kind: 'plan' }), action.file]))
       .digest('hex')
     const planFile = join(folder, 'plan.json')
-    requireSelfContained(act.file, { stack: act.stack, environment: this.#options.environment })
-    writeFileSync(join(folder, COMPOSE_FILE), act.file)
-    if (act.kind === 'deploy') {
+    requireSelfContained(action.file, { stack: action.stack, environment: this.#options.environment })
+    writeFileSync(join(folder, COMPOSE_FILE), action.file)
+    if (action.kind === 'deploy') {
       const plan = this.#plans.get(key)
       if (!plan) throw new CliError('there is no plan for this file: make the plan first')
       writeFileSync(planFile, plan)
-      return await this.#command(act, folder, socket)
+      return await this.#command(action, folder, socket)
     }
     this.#plans.delete(key)
-    const exitCode = await this.#command(act, folder, socket)
+    const exitCode = await this.#command(action, folder, socket)
     if (exitCode !== INTERRUPTED && existsSync(planFile)) this.#plans.set(key, readFileSync(planFile))
-    for (const old of [...this.#plans.keys()].slice(0, -LIMITS.pageActs)) this.#plans.delete(old)
+    for (const old of [...this.#plans.keys()].slice(0, -LIMITS.pageActions)) this.#plans.delete(old)
     return exitCode
   }
 
-  async #command(act: Act, cwd: string, socket: PageSocket): Promise<number> {
-    const [program = '', ...words] = [...this.#options.program, ...argumentsOf(act)]
+  async #command(action: PageAction, cwd: string, socket: PageSocket): Promise<number> {
+    const [program = '', ...words] = [...this.#options.program, ...argumentsOf(action)]
     const child = spawn(program, words, { cwd, env: this.#options.environment, stdio: ['ignore', 'pipe', 'pipe'] })
     socket.closed.addEventListener('abort', () => child.kill('SIGINT'))
     const relay = async (output: Readable): Promise<void> => {

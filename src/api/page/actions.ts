@@ -1,8 +1,8 @@
-// What the page can do. `swarmctl ui` executes an act by running its command, so the command that the page shows is what happens.
+// What the page can do. `swarmctl ui` executes an action by running its command, so the command that the page shows is what happens.
 
 import type { Action } from '../rbac/rights.ts'
 
-export type Act =
+export type PageAction =
   | { readonly kind: 'scale'; readonly service: string; readonly replicas: number }
   | { readonly kind: 'restart' | 'roll-back' | 'run-job'; readonly service: string }
   | { readonly kind: 'roll-back-stack'; readonly stack: string; readonly release: number }
@@ -21,8 +21,8 @@ export type PlanChoice = keyof typeof PLAN_FLAGS
 export type PlanChoices = { readonly [Choice in PlanChoice]?: boolean }
 export const PLAN_CHOICES = Object.keys(PLAN_FLAGS) as readonly PlanChoice[]
 
-/** The right that each act needs. The cluster enforces it; the page only offers nothing in vain. */
-export const ACT_ACTIONS: Readonly<Record<Act['kind'], Action>> = {
+/** The right that each action needs. The cluster enforces it; the page only offers nothing in vain. */
+export const REQUIRED_RIGHTS: Readonly<Record<PageAction['kind'], Action>> = {
   scale: 'operate',
   restart: 'operate',
   'roll-back': 'operate',
@@ -35,25 +35,25 @@ export const ACT_ACTIONS: Readonly<Record<Act['kind'], Action>> = {
 }
 
 /** The arguments of `swarmctl`. */
-export function argumentsOf(act: Act): readonly string[] {
-  switch (act.kind) {
+export function argumentsOf(action: PageAction): readonly string[] {
+  switch (action.kind) {
     case 'scale':
-      return ['service', 'scale', `${act.service}=${act.replicas}`]
+      return ['service', 'scale', `${action.service}=${action.replicas}`]
     case 'restart':
-      return ['service', 'update', '--force', act.service]
+      return ['service', 'update', '--force', action.service]
     case 'roll-back':
-      return ['service', 'rollback', act.service]
+      return ['service', 'rollback', action.service]
     case 'run-job':
-      return ['job', 'run', act.service]
+      return ['job', 'run', action.service]
     case 'roll-back-stack':
-      return ['stack', 'rollback', act.stack, String(act.release)]
+      return ['stack', 'rollback', action.stack, String(action.release)]
     case 'drain':
-      return ['node', 'update', '--availability', 'drain', '--detach=false', act.node]
+      return ['node', 'update', '--availability', 'drain', '--detach=false', action.node]
     case 'activate':
-      return ['node', 'update', '--availability', 'active', act.node]
+      return ['node', 'update', '--availability', 'active', action.node]
     case 'plan': {
-      const flags = PLAN_CHOICES.flatMap((choice) => (act[choice] ? PLAN_FLAGS[choice] : []))
-      return ['stack', 'plan', '-c', 'compose.yml', ...flags, '-o', 'plan.json', act.stack]
+      const flags = PLAN_CHOICES.flatMap((choice) => (action[choice] ? PLAN_FLAGS[choice] : []))
+      return ['stack', 'plan', '-c', 'compose.yml', ...flags, '-o', 'plan.json', action.stack]
     }
     case 'deploy':
       // A plan holds no logins.
@@ -64,7 +64,7 @@ export function argumentsOf(act: Act): readonly string[] {
         'plan.json',
         '-c',
         'compose.yml',
-        ...(act.sendLogins ? PLAN_FLAGS.sendLogins : []),
+        ...(action.sendLogins ? PLAN_FLAGS.sendLogins : []),
       ]
   }
 }

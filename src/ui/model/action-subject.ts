@@ -1,26 +1,27 @@
-// What an act aims at, and why it must wait. A command names its object, and others may remove, replace or change that object while a dialog is open.
+// What an action aims at, and why it must wait. A command names its object, and others may remove, replace or change that object while a dialog is open.
 
 import type { ServiceJson } from '../../api/docker-json.ts'
-import type { Act } from '../../api/page/acts.ts'
+import type { PageAction } from '../../api/page/actions.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
 import { type Picture, serviceNamed, servicesOf } from './picture.ts'
 
 export interface Subject {
   readonly noun: 'service' | 'stack' | 'node'
-  /** undefined if nothing has the act's name */
+  /** undefined if nothing has the action's name */
   readonly id: string | undefined
 }
 
 export type Specs = Pick<ServiceJson, 'Spec' | 'PreviousSpec'>
 
-export function subjectOf(act: Act, picture: Picture): Subject {
-  if ('service' in act) return { noun: 'service', id: serviceNamed(picture, act.service)?.ID }
-  if ('stack' in act) return { noun: 'stack', id: servicesOf(picture, act.stack).length > 0 ? act.stack : undefined }
-  const node = picture.nodes.get(act.node) ?? [...picture.nodes.values()].find(({ Name }) => Name === act.node)
+export function subjectOf(action: PageAction, picture: Picture): Subject {
+  if ('service' in action) return { noun: 'service', id: serviceNamed(picture, action.service)?.ID }
+  if ('stack' in action)
+    return { noun: 'stack', id: servicesOf(picture, action.stack).length > 0 ? action.stack : undefined }
+  const node = picture.nodes.get(action.node) ?? [...picture.nodes.values()].find(({ Name }) => Name === action.node)
   return { noun: 'node', id: node?.ID }
 }
 
-/** @returns why the act cannot be done, if its object is not the one for which the dialog was opened */
+/** @returns why the action cannot be done, if its object is not the one for which the dialog was opened */
 export function lossOf(opened: Subject, { noun, id }: Subject): string | undefined {
   if (id === undefined) return `This ${noun} was removed.`
   return id === opened.id ? undefined : `This ${noun} was removed, and another one has its name now.`

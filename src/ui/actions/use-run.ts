@@ -1,12 +1,12 @@
-// Runs an act, and collects the output of its command.
+// Runs an action, and collects the output of its command.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Act } from '../../api/page/acts.ts'
+import type { PageAction } from '../../api/page/actions.ts'
 import type { StreamEnd } from '../../api/page/protocol.ts'
 import { openStream } from '../client/open-stream.ts'
 
 export interface Run {
-  readonly act: Act
+  readonly action: PageAction
   readonly output: string
   /** undefined while the command runs */
   readonly end?: StreamEnd
@@ -15,25 +15,25 @@ export interface Run {
 /** A job may print without end. */
 const OUTPUT_CHARACTERS_MAX = 200_000
 
-/** @returns the last run, and a function that starts the next one or, without an act, forgets the last */
-export function useRun(): readonly [Run | undefined, (act?: Act) => void] {
+/** @returns the last run, and a function that starts the next one or, without an action, forgets the last */
+export function useRun(): readonly [Run | undefined, (action?: PageAction) => void] {
   const [run, setRun] = useState<Run>()
   const current = useRef<AbortController | undefined>(undefined)
   useEffect(() => () => current.current?.abort(), [])
-  const start = (act?: Act): void => {
+  const start = (action?: PageAction): void => {
     current.current?.abort()
-    setRun(act && { act, output: '' })
-    if (!act) return
+    setRun(action && { action, output: '' })
+    if (!action) return
     current.current = new AbortController()
     const { signal } = current.current
     const decoder = new TextDecoder()
     let output = ''
     const onData = (data: Uint8Array): void => {
       output = (output + decoder.decode(data, { stream: true })).slice(-OUTPUT_CHARACTERS_MAX)
-      setRun({ act, output })
+      setRun({ action, output })
     }
-    void openStream({ kind: 'act', act }, onData, signal).ended.then((end) => {
-      if (!signal.aborted) setRun({ act, output, end })
+    void openStream({ kind: 'act', act: action }, onData, signal).ended.then((end) => {
+      if (!signal.aborted) setRun({ action, output, end })
     })
   }
   return [run, start]

@@ -1,4 +1,4 @@
-// The output and the result of an act's command.
+// The output and the result of an action's command.
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
@@ -10,7 +10,7 @@ import type { Run } from './use-run.ts'
 /** @param success replaces the verdict of the exit code */
 export function RunOutput({ run, success }: { readonly run: Run; readonly success?: string | undefined }): VNode {
   const element = useRef<HTMLPreElement>(null)
-  const isPlan = run.act.kind === 'plan'
+  const isPlan = run.action.kind === 'plan'
   useLayoutEffect(() => {
     if (!isPlan) element.current?.scrollTo(0, element.current.scrollHeight)
   }, [run.output, isPlan])

@@ -1,23 +1,23 @@
-// Offers an act to those who may do it. The shell shows the dialog, because an act may remove its own button.
+// Offers an action to those who may do it. The shell shows the dialog, because an action may remove its own button.
 
 import { type ComponentChildren, createContext, type VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
-import { ACT_ACTIONS } from '../../api/page/acts.ts'
+import { REQUIRED_RIGHTS } from '../../api/page/actions.ts'
 import { useCluster, useMay } from '../client/use-cluster.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
 import { TerminalDialog, type TerminalTarget } from '../terminal/terminal-dialog.tsx'
-import { ActDialog } from './act-dialog.tsx'
-import { actTexts, type PlainAct } from './act-texts.ts'
+import { ActionDialog } from './action-dialog.tsx'
+import { actionTexts, type PlainAction } from './action-texts.ts'
 import { DeployDialog, type Draft } from './deploy-dialog.tsx'
 
 type Offer =
-  | PlainAct
+  | PlainAction
   | { readonly kind: 'deploy'; readonly stack: string }
   | { readonly kind: 'terminal'; readonly target: TerminalTarget }
 
 const OpenContext = createContext<(offer: Offer) => void>(() => {})
 
-const ICONS: Partial<Record<PlainAct['kind'], IconName>> = {
+const ICONS: Partial<Record<PlainAction['kind'], IconName>> = {
   scale: 'scale',
   restart: 'restart',
   'roll-back': 'back',
@@ -25,7 +25,7 @@ const ICONS: Partial<Record<PlainAct['kind'], IconName>> = {
   'run-job': 'run',
 }
 
-export function ActHost({ children }: { readonly children: ComponentChildren }): VNode {
+export function ActionHost({ children }: { readonly children: ComponentChildren }): VNode {
   const [offer, setOffer] = useState<Offer>()
   const [drafts] = useState(() => new Map<string, Draft>())
   const close = (): void => setOffer(undefined)
@@ -34,28 +34,34 @@ export function ActHost({ children }: { readonly children: ComponentChildren }):
       {children}
       {offer?.kind === 'deploy' && <DeployDialog stack={offer.stack} drafts={drafts} onClose={close} />}
       {offer?.kind === 'terminal' && <TerminalDialog target={offer.target} onClose={close} />}
-      {offer && offer.kind !== 'deploy' && offer.kind !== 'terminal' && <ActDialog act={offer} onClose={close} />}
+      {offer && offer.kind !== 'deploy' && offer.kind !== 'terminal' && <ActionDialog action={offer} onClose={close} />}
     </OpenContext.Provider>
   )
 }
 
-export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly isSmall?: boolean }): VNode | null {
+export function ActionButton({
+  action,
+  isSmall,
+}: {
+  readonly action: PlainAction
+  readonly isSmall?: boolean
+}): VNode | null {
   const open = useContext(OpenContext)
   const { isLive } = useCluster()
-  if (!useMay(ACT_ACTIONS[act.kind])) return null
-  const { verb, object } = actTexts(act)
-  const icon = ICONS[act.kind]
+  if (!useMay(REQUIRED_RIGHTS[action.kind])) return null
+  const { verb, object } = actionTexts(action)
+  const icon = ICONS[action.kind]
   return (
     <button
       type="button"
       class={isSmall ? 'small' : undefined}
       aria-label={`${verb} ${object}`}
       disabled={!isLive}
-      onClick={() => open(act)}
+      onClick={() => open(action)}
     >
       {icon && <Icon name={icon} />}
       {/* A release's button stands below that release's changes, which it does not undo. */}
-      {act.kind === 'roll-back-stack' ? `${verb} ${object}` : verb}
+      {action.kind === 'roll-back-stack' ? `${verb} ${object}` : verb}
     </button>
   )
 }
@@ -64,7 +70,7 @@ export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly i
 export function DeployButton({ stack }: { readonly stack: string }): VNode | null {
   const open = useContext(OpenContext)
   const { isLive } = useCluster()
-  if (!useMay(ACT_ACTIONS.deploy)) return null
+  if (!useMay(REQUIRED_RIGHTS.deploy)) return null
   return (
     <button type="button" class="primary" disabled={!isLive} onClick={() => open({ kind: 'deploy', stack })}>
       <Icon name="deploy" />

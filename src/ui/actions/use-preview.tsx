@@ -1,4 +1,4 @@
-// What an act will change, kept up to date while its dialog is open.
+// What an action will change, kept up to date while its dialog is open.
 
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
@@ -8,17 +8,17 @@ import { diffSpecs } from '../../api/spec-diff.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
-import { haveSpecsChanged, lossOf, subjectOf } from '../model/act-subject.ts'
+import { haveSpecsChanged, lossOf, subjectOf } from '../model/action-subject.ts'
 import { FieldChanges } from '../parts/field-changes.tsx'
 import { ReleaseChanges } from '../parts/release-changes.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
-import type { PlainAct } from './act-texts.ts'
+import type { PlainAction } from './action-texts.ts'
 
 export interface Preview {
   readonly changes?: ComponentChildren
   /** `changes` is not up to date yet */
   readonly isReading?: boolean
-  /** why the act cannot be done now */
+  /** why the action cannot be done now */
   readonly obstacle?: string | undefined
   /** set if the obstacle is a change that the user only has to see */
   readonly accept?: () => void
@@ -26,15 +26,18 @@ export interface Preview {
 
 const EVERY_MS = 5_000
 
-/** An act that runs has no preview, because it changes its own object. */
-export function usePreview(offered: PlainAct, isRunning: boolean): Preview {
+/** An action that runs has no preview, because it changes its own object. */
+export function usePreview(offered: PlainAction, isRunning: boolean): Preview {
   const { picture, isLive } = useCluster()
   const subject = subjectOf(offered, picture)
   const [opened] = useState(subject)
   const loss = lossOf(opened, subject)
-  const act = isRunning || loss ? undefined : offered
-  const ofService = useServicePreview(act && 'service' in act ? opened.id : undefined, offered.kind === 'roll-back')
-  const ofStack = useStackPreview(act?.kind === 'roll-back-stack' ? act : undefined)
+  const action = isRunning || loss ? undefined : offered
+  const ofService = useServicePreview(
+    action && 'service' in action ? opened.id : undefined,
+    offered.kind === 'roll-back',
+  )
+  const ofStack = useStackPreview(action?.kind === 'roll-back-stack' ? action : undefined)
   if (isRunning) return {}
   if (!isLive) return { obstacle: 'The page is not live, so it cannot tell what this would change.' }
   return loss ? { obstacle: loss } : { ...ofService, ...ofStack }
@@ -62,14 +65,14 @@ function useServicePreview(id: string | undefined, isRollback: boolean): Preview
   return { changes, isReading: (now?.Version?.Index ?? -1) < version, ...change }
 }
 
-function useStackPreview(act: Extract<PlainAct, { kind: 'roll-back-stack' }> | undefined): Preview {
-  const path = act && apiPath`/swarmd/stacks/${act.stack}/releases`
+function useStackPreview(action: Extract<PlainAction, { kind: 'roll-back-stack' }> | undefined): Preview {
+  const path = action && apiPath`/swarmd/stacks/${action.stack}/releases`
   const loaded = useJson<readonly ReleaseJson[]>(path, EVERY_MS, useCluster().picture)
   const newest = loaded.value?.at(-1)
   const [shown, accept] = useShown(newest)
-  if (!act) return {}
+  if (!action) return {}
   if (!newest) return { changes: <WhenLoaded loaded={loaded}>{() => null}</WhenLoaded>, isReading: true }
-  const target = loaded.value?.find((release) => release.Number === act.release)
+  const target = loaded.value?.find((release) => release.Number === action.release)
   if (!target) return { obstacle: 'This release is not kept any more.' }
   const changes = <ReleaseChanges key={newest.ID} release={target} before={newest} />
   if (shown?.ID === newest.ID) return { changes }
