@@ -124,7 +124,7 @@ t.test('applying the lines gives a fresh snapshot, for an admin and for the view
       await cluster.clock.advance(thenMs)
       for (const { view, overview, reader } of isRead ? readers : []) {
         const fresh = new OverviewReader().read(new Overview(view).nextLine(node))
-        deepStrictEqual(reader.read(overview.nextLine(node)).picture, fresh.picture)
+        deepStrictEqual(reader.read(overview.nextLine(node)).snapshot, fresh.snapshot)
       }
     }
     await cluster.stop()

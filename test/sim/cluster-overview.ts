@@ -1,4 +1,4 @@
-// Follows the overview of one manager's store, also across snapshots, and compares the reader's picture with a fresh one.
+// Follows the overview of one manager's store, also across snapshots, and compares the reader's copy with a fresh one.
 
 import { Overview } from '../../src/manager/control/overview.ts'
 import type { StoreEvent, StoreView } from '../../src/manager/store/types.ts'
@@ -14,10 +14,10 @@ export function overviewWatch(view: StoreView): (events: readonly StoreEvent[]) 
   return (events) => {
     for (const event of events) overview.observe(event)
     if (view.index % ENTRIES_PER_LINE !== 0) return
-    const { picture } = reader.read(overview.nextLine(undefined))
-    const fresh = new OverviewReader().read(new Overview(view).nextLine(undefined)).picture
-    if (picture.join() === fresh.join()) return
+    const { snapshot } = reader.read(overview.nextLine(undefined))
+    const fresh = new OverviewReader().read(new Overview(view).nextLine(undefined)).snapshot
+    if (snapshot.join() === fresh.join()) return
     const only = (these: readonly string[], others: readonly string[]) => these.filter((one) => !others.includes(one))
-    throw new ClusterViolation('an overview is current', `has ${only(picture, fresh)}, lacks ${only(fresh, picture)}`)
+    throw new ClusterViolation('an overview is current', `has ${only(snapshot, fresh)}, lacks ${only(fresh, snapshot)}`)
   }
 }

@@ -284,7 +284,7 @@ t.test('Ctrl-C ends the command although its manager is frozen', async (t) => {
   t.match(await ui.stop(), { exitCode: 0 })
 })
 
-t.test('1,000 tasks on 50 nodes are in the first picture', async (t) => {
+t.test('1,000 tasks on 50 nodes are in the first snapshot', async (t) => {
   await cluster.reset('shop')
   const token = await swarmctl('swarm', 'join-token', '-q', 'worker')
   const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token, first: 1, workers: 50 })

@@ -18,7 +18,7 @@ export class OverviewReader {
   }
 
   /** the JSON of each object, sorted */
-  get picture(): readonly string[] {
+  get snapshot(): readonly string[] {
     return [...this.#objects.values()].map((object) => JSON.stringify(object)).sort()
   }
 }

@@ -4,21 +4,21 @@ import t from 'tap'
 import type { OverviewNode, OverviewService } from '../../src/api/observe/overview.ts'
 import type { PageAction } from '../../src/api/page/actions.ts'
 import { haveSpecsChanged, lossOf, subjectOf } from '../../src/ui/model/action-subject.ts'
-import { applyOverview, isOnLostNode, type Picture } from '../../src/ui/model/picture.ts'
 import { withNodeNames } from '../../src/ui/model/readable.ts'
 import { keptSlotName } from '../../src/ui/model/slots.ts'
+import { applyOverview, isOnLostNode, type Snapshot } from '../../src/ui/model/snapshot.ts'
 import { overviewService } from './support/overview-service.ts'
 
 const node = (ID: string, State: OverviewNode['State'] = 'ready'): OverviewNode => ({
   ...{ ID, Name: 'n2', Role: 'worker', State, Availability: 'active', Address: '', Cores: 1, MemoryBytes: 1 },
 })
-const pictureOf = (Services: readonly OverviewService[], Nodes: readonly OverviewNode[]): Picture =>
+const snapshotOf = (Services: readonly OverviewService[], Nodes: readonly OverviewNode[]): Snapshot =>
   applyOverview(undefined, { Complete: true, Nodes, Services, Tasks: [], Removed: [] })
 
 t.test('an action loses an object that is removed, or replaced under its name', async (t) => {
-  const opened = pictureOf([overviewService('web')], [node('a')])
-  const replaced = pictureOf([overviewService('web', { ID: 'other' })], [node('b')])
-  const loss = (action: PageAction, now: Picture) => lossOf(subjectOf(action, opened), subjectOf(action, now))
+  const opened = snapshotOf([overviewService('web')], [node('a')])
+  const replaced = snapshotOf([overviewService('web', { ID: 'other' })], [node('b')])
+  const loss = (action: PageAction, now: Snapshot) => lossOf(subjectOf(action, opened), subjectOf(action, now))
   const actions = {
     service: { kind: 'restart', service: 'web' },
     node: { kind: 'drain', node: 'n2' },
@@ -26,7 +26,7 @@ t.test('an action loses an object that is removed, or replaced under its name', 
   } as const
   for (const [noun, action] of Object.entries(actions)) {
     t.equal(loss(action, opened), undefined)
-    t.equal(loss(action, pictureOf([], [])), `This ${noun} was removed.`)
+    t.equal(loss(action, snapshotOf([], [])), `This ${noun} was removed.`)
   }
   for (const action of [actions.service, actions.node]) t.match(loss(action, replaced), 'another one has its name')
   t.equal(loss({ kind: 'drain', node: 'a' }, opened), undefined)
@@ -43,14 +43,14 @@ t.test('a change of either spec counts', async (t) => {
 
 t.test('a task’s node has a name, and may be lost', async (t) => {
   const [id, unknown] = ['a'.repeat(25), 'b'.repeat(25)]
-  const picture = pictureOf([], [node(id, 'down'), node('up')])
-  t.equal(withNodeNames(`node ${id} is down, not ${unknown}`, picture), `node n2 is down, not ${unknown}`)
+  const snapshot = snapshotOf([], [node(id, 'down'), node('up')])
+  t.equal(withNodeNames(`node ${id} is down, not ${unknown}`, snapshot), `node n2 is down, not ${unknown}`)
   t.same(
-    [id, 'up', undefined].map((each) => isOnLostNode(picture, each)),
+    [id, 'up', undefined].map((each) => isOnLostNode(snapshot, each)),
     [true, false, false],
   )
   t.same(
-    [0, 3].map((slot) => keptSlotName({ slot, nodeId: id }, picture)),
+    [0, 3].map((slot) => keptSlotName({ slot, nodeId: id }, snapshot)),
     ['n2', '3'],
   )
 })

@@ -1,4 +1,4 @@
-// What the page makes of the overview: the picture, the columns of nodes, and the words for states.
+// What the page makes of the overview: the snapshot, the columns of nodes, and the words for states.
 
 import fc from 'fast-check'
 import t from 'tap'
@@ -7,7 +7,7 @@ import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { columnsOf, firstOf, tally } from '../../src/ui/model/board.ts'
 import { brokenPathsOf, serviceCondition, taskCondition } from '../../src/ui/model/conditions.ts'
 import { jumpTargets } from '../../src/ui/model/jump-targets.ts'
-import { applyOverview, type Picture, shortName } from '../../src/ui/model/picture.ts'
+import { applyOverview, type Snapshot, shortName } from '../../src/ui/model/snapshot.ts'
 import { overviewService } from './support/overview-service.ts'
 
 const node = (Name: string, more: Partial<OverviewNode> = {}): OverviewNode => ({
@@ -20,7 +20,7 @@ const task = (ServiceID: string, Slot: number, NodeID: string, more: Partial<Ove
 const line = (parts: Partial<OverviewJson>): OverviewJson => ({
   ...{ Complete: false, Nodes: [], Services: [], Tasks: [], Removed: [], ...parts },
 })
-const PICTURE = applyOverview(
+const SNAPSHOT = applyOverview(
   undefined,
   line({
     Complete: true,
@@ -32,13 +32,13 @@ const PICTURE = applyOverview(
     ],
   }),
 )
-const shown = (picture: Picture, filter = ''): readonly string[] =>
-  columnsOf(picture, filter).map(
+const shown = (snapshot: Snapshot, filter = ''): readonly string[] =>
+  columnsOf(snapshot, filter).map(
     ({ node, tiles }) => `${node?.Name ?? '-'}:${tiles.map(({ id, word }) => ` ${id} ${word}`).join()}`,
   )
 
 t.test('nodes and tiles are in natural order, and waiting tasks come last', async (t) => {
-  t.same(shown(PICTURE), [
+  t.same(shown(SNAPSHOT), [
     'empty:',
     'n2: shop_api.2 lost',
     'n10: shop_api.1 running, shop_web.2 running, shop_web.10 running',
@@ -47,21 +47,21 @@ t.test('nodes and tiles are in natural order, and waiting tasks come last', asyn
 })
 
 t.test('the tally counts the tiles of all columns', async (t) => {
-  const counts = tally(columnsOf(PICTURE, '')).map(({ count, word }) => `${count} ${word}`)
+  const counts = tally(columnsOf(SNAPSHOT, '')).map(({ count, word }) => `${count} ${word}`)
   t.same(counts, ['3 running', '1 lost', '1 waiting'])
 })
 
 t.test('the filter finds whole nodes, or the tasks of a service', async (t) => {
-  t.same(shown(PICTURE, ' N2 '), ['n2: shop_api.2 lost'])
-  t.same(shown(PICTURE, 'web'), ['n10: shop_web.2 running, shop_web.10 running'])
-  t.same(shown(PICTURE, 'nothing'), [])
+  t.same(shown(SNAPSHOT, ' N2 '), ['n2: shop_api.2 lost'])
+  t.same(shown(SNAPSHOT, 'web'), ['n10: shop_web.2 running, shop_web.10 running'])
+  t.same(shown(SNAPSHOT, 'nothing'), [])
 })
 
-t.test('a line changes the picture, and a complete one replaces it', async (t) => {
-  t.equal(applyOverview(PICTURE, line({})), PICTURE, 'a sign of life draws nothing again')
+t.test('a line changes the snapshot, and a complete one replaces it', async (t) => {
+  t.equal(applyOverview(SNAPSHOT, line({})), SNAPSHOT, 'a sign of life draws nothing again')
   const changes = line({ Removed: ['n2', 'shop_api.2', 'shop_web'], Tasks: [task('shop_api', 3, 'empty')] })
-  t.same(shown(applyOverview(PICTURE, changes)), ['empty: shop_api.3 running', 'n10: shop_api.1 running'])
-  t.same(shown(applyOverview(PICTURE, line({ Complete: true, Nodes: [node('n3')] }))), ['n3:'])
+  t.same(shown(applyOverview(SNAPSHOT, changes)), ['empty: shop_api.3 running', 'n10: shop_api.1 running'])
+  t.same(shown(applyOverview(SNAPSHOT, line({ Complete: true, Nodes: [node('n3')] }))), ['n3:'])
 })
 
 t.test('each state of a task has its word', async (t) => {
@@ -97,7 +97,7 @@ t.test('a shortened list keeps its order, and what is urgent', async (t) => {
 })
 
 t.test('the search finds stacks and services by any words of their names', async (t) => {
-  const found = (typed: string): readonly string[] => jumpTargets(PICTURE, typed).map(({ name }) => name)
+  const found = (typed: string): readonly string[] => jumpTargets(SNAPSHOT, typed).map(({ name }) => name)
   t.same(found('SHOP'), ['shop', 'shop_api', 'shop_web'])
   t.same(found('web sh'), ['shop_web'])
   t.same([shortName('shop_web', 'shop'), shortName('shopping', 'shop'), shortName('_a', '')], ['web', 'shopping', '_a'])

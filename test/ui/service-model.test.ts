@@ -8,9 +8,9 @@ import { type UsageRowJson, type UsageSeries, usageValues } from '../../src/api/
 import type { UpdateStatus } from '../../src/api/spec.ts'
 import { changeText } from '../../src/ui/model/change-text.ts'
 import { axisOf, type Chart, captionOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
-import type { Picture } from '../../src/ui/model/picture.ts'
 import { readable } from '../../src/ui/model/readable.ts'
 import { slotsOf, taskListPauseMs, updateSteps } from '../../src/ui/model/slots.ts'
+import type { Snapshot } from '../../src/ui/model/snapshot.ts'
 
 const MIB = 2 ** 20
 const at = (minute: number): string => `2030-01-01T00:0${minute}:00Z`
@@ -22,22 +22,22 @@ const task = (ID: string, Slot: number, minute: number): TaskJson => ({
   Status: { State: 'running' },
 })
 
-function pictureOf(live: Readonly<Record<string, Partial<OverviewTask>>>): Picture {
+function snapshotOf(live: Readonly<Record<string, Partial<OverviewTask>>>): Snapshot {
   const running = { ServiceID: 's', NodeID: 'n', Slot: 1, State: 'running', DesiredState: 'running' } as const
   const tasks = new Map(Object.entries(live).map(([ID, fields]) => [ID, { ...running, ID, ...fields }]))
   return { nodes: new Map(), services: new Map(), tasks }
 }
 
-function steps(tasks: readonly TaskJson[], update: UpdateStatus, picture: Picture): readonly string[] {
-  return updateSteps(slotsOf(tasks, picture), { StartedAt: at(2), ...update }, picture).map(
+function steps(tasks: readonly TaskJson[], update: UpdateStatus, snapshot: Snapshot): readonly string[] {
+  return updateSteps(slotsOf(tasks, snapshot), { StartedAt: at(2), ...update }, snapshot).map(
     ({ slot, from, to, condition }) => `${slot}: ${from?.ID} > ${to?.ID}, ${condition.word}`,
   )
 }
 
 t.test('an update has a step for each slot, in the order of their numbers', async (t) => {
   const tasks = [task('c', 10, 0), task('a', 1, 0), task('a2', 1, 2), task('b', 2, 0), task('b2', 2, 3)]
-  const picture = pictureOf({ a2: {}, b2: { State: 'starting' }, c: { Outdated: true } })
-  t.same(steps(tasks, { State: 'updating' }, picture), [
+  const snapshot = snapshotOf({ a2: {}, b2: { State: 'starting' }, c: { Outdated: true } })
+  t.same(steps(tasks, { State: 'updating' }, snapshot), [
     '1: a > a2, done',
     '2: b > b2, starting',
     '10: c > undefined, to do',
@@ -46,12 +46,12 @@ t.test('an update has a step for each slot, in the order of their numbers', asyn
 
 t.test('restarts and new slots after an update are none of its steps', async (t) => {
   const tasks = [task('a', 1, 0), task('a2', 1, 2), task('a3', 1, 5), task('b', 2, 6)]
-  t.same(steps(tasks, { State: 'completed', CompletedAt: at(3) }, pictureOf({ a3: {}, b: {} })), ['1: a > a2, done'])
+  t.same(steps(tasks, { State: 'completed', CompletedAt: at(3) }, snapshotOf({ a3: {}, b: {} })), ['1: a > a2, done'])
 })
 
 t.test('a rollback replaces the failed update’s tasks, and leaves the others', async (t) => {
   const tasks = [task('a', 1, 0), task('bad', 1, 2), task('back', 1, 3), task('b', 2, 0)]
-  t.same(steps(tasks, { State: 'rollback_started' }, pictureOf({ back: {}, b: {} })), ['1: bad > back, done'])
+  t.same(steps(tasks, { State: 'rollback_started' }, snapshotOf({ back: {}, b: {} })), ['1: bad > back, done'])
 })
 
 const none = { Cores: 0, MemoryBytes: 0 }

@@ -28,8 +28,8 @@ const EVERY_MS = 5_000
 
 /** An action that runs has no preview, because it changes its own object. */
 export function usePreview(offered: PlainAction, isRunning: boolean): Preview {
-  const { picture, isLive } = useCluster()
-  const subject = subjectOf(offered, picture)
+  const { snapshot, isLive } = useCluster()
+  const subject = subjectOf(offered, snapshot)
   const [opened] = useState(subject)
   const loss = lossOf(opened, subject)
   const action = isRunning || loss ? undefined : offered
@@ -44,7 +44,7 @@ export function usePreview(offered: PlainAction, isRunning: boolean): Preview {
 }
 
 function useServicePreview(id: string | undefined, isRollback: boolean): Preview {
-  const version = useCluster().picture.services.get(id ?? '')?.Version ?? 0
+  const version = useCluster().snapshot.services.get(id ?? '')?.Version ?? 0
   const loaded = useJson<ServiceJson>(id && apiPath`/services/${id}`, EVERY_MS, version)
   const now = loaded.value
   const [shown, accept] = useShown(now)
@@ -67,7 +67,7 @@ function useServicePreview(id: string | undefined, isRollback: boolean): Preview
 
 function useStackPreview(action: Extract<PlainAction, { kind: 'roll-back-stack' }> | undefined): Preview {
   const path = action && apiPath`/swarmd/stacks/${action.stack}/releases`
-  const loaded = useJson<readonly ReleaseJson[]>(path, EVERY_MS, useCluster().picture)
+  const loaded = useJson<readonly ReleaseJson[]>(path, EVERY_MS, useCluster().snapshot)
   const newest = loaded.value?.at(-1)
   const [shown, accept] = useShown(newest)
   if (!action) return {}

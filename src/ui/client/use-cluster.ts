@@ -7,13 +7,13 @@ import type { PageSession } from '../../api/page/protocol.ts'
 import type { Action } from '../../api/rbac/rights.ts'
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { assert } from '../../lib/errors.ts'
-import type { Picture } from '../model/picture.ts'
+import type { Snapshot } from '../model/snapshot.ts'
 import type { Loaded } from './use-json.ts'
 
 export interface Cluster {
   /** a new object after each change, so it serves as the trigger of `useJson` */
-  readonly picture: Picture
-  /** false while the picture is the last one that a manager has sent */
+  readonly snapshot: Snapshot
+  /** false while the snapshot is the last one that a manager has sent */
   readonly isLive: boolean
   readonly status: Loaded<StatusJson>
   readonly user: WhoamiJson

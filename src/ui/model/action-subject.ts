@@ -3,7 +3,7 @@
 import type { ServiceJson } from '../../api/docker-json.ts'
 import type { PageAction } from '../../api/page/actions.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
-import { type Picture, serviceNamed, servicesOf } from './picture.ts'
+import { type Snapshot, serviceNamed, servicesOf } from './snapshot.ts'
 
 export interface Subject {
   readonly noun: 'service' | 'stack' | 'node'
@@ -13,11 +13,11 @@ export interface Subject {
 
 export type Specs = Pick<ServiceJson, 'Spec' | 'PreviousSpec'>
 
-export function subjectOf(action: PageAction, picture: Picture): Subject {
-  if ('service' in action) return { noun: 'service', id: serviceNamed(picture, action.service)?.ID }
+export function subjectOf(action: PageAction, snapshot: Snapshot): Subject {
+  if ('service' in action) return { noun: 'service', id: serviceNamed(snapshot, action.service)?.ID }
   if ('stack' in action)
-    return { noun: 'stack', id: servicesOf(picture, action.stack).length > 0 ? action.stack : undefined }
-  const node = picture.nodes.get(action.node) ?? [...picture.nodes.values()].find(({ Name }) => Name === action.node)
+    return { noun: 'stack', id: servicesOf(snapshot, action.stack).length > 0 ? action.stack : undefined }
+  const node = snapshot.nodes.get(action.node) ?? [...snapshot.nodes.values()].find(({ Name }) => Name === action.node)
   return { noun: 'node', id: node?.ID }
 }
 

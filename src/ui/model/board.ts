@@ -3,7 +3,7 @@
 import type { OverviewNode } from '../../api/observe/overview.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { type Condition, taskCondition } from './conditions.ts'
-import type { Picture } from './picture.ts'
+import type { Snapshot } from './snapshot.ts'
 
 export interface Tile extends Condition {
   readonly id: string
@@ -23,7 +23,7 @@ export interface Column {
  * Tiles are in the order of services and slots, so that a successor appears beside the task that it replaces.
  * @param filter a part of the name of a node or a service
  */
-export function columnsOf({ nodes, services, tasks }: Picture, filter: string): readonly Column[] {
+export function columnsOf({ nodes, services, tasks }: Snapshot, filter: string): readonly Column[] {
   const wanted = filter.trim().toLowerCase()
   const matches = (name: string): boolean => name.toLowerCase().includes(wanted)
   const ofService = groupBy(tasks.values(), ({ ServiceID }) => ServiceID)

@@ -1,6 +1,6 @@
 // Finds the stacks and services whose names contain what the user has typed.
 
-import { type Picture, stackNames } from './picture.ts'
+import { type Snapshot, stackNames } from './snapshot.ts'
 
 export interface JumpTarget {
   readonly view: 'stack' | 'service'
@@ -10,11 +10,11 @@ export interface JumpTarget {
 const TARGETS_MAX = 12
 
 /** Short names come first, because more typing can still reach the long ones. */
-export function jumpTargets(picture: Picture, typed: string): readonly JumpTarget[] {
+export function jumpTargets(snapshot: Snapshot, typed: string): readonly JumpTarget[] {
   const words = typed.toLowerCase().split(/\s+/)
   const targets: readonly JumpTarget[] = [
-    ...stackNames(picture).map((name) => ({ view: 'stack', name }) as const),
-    ...[...picture.services.values()].map(({ Name }) => ({ view: 'service', name: Name }) as const),
+    ...stackNames(snapshot).map((name) => ({ view: 'stack', name }) as const),
+    ...[...snapshot.services.values()].map(({ Name }) => ({ view: 'service', name: Name }) as const),
   ]
   const found = targets.filter(({ name }) => words.every((word) => name.toLowerCase().includes(word)))
   return (typed.trim() === '' ? found : found.sort((a, b) => a.name.length - b.name.length)).slice(0, TARGETS_MAX)

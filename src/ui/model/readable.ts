@@ -1,7 +1,7 @@
 // Moments in the user's time zone, also inside the API's texts.
 
 import { parseTime } from '../../lib/clock.ts'
-import type { Picture } from './picture.ts'
+import type { Snapshot } from './snapshot.ts'
 
 const TIME = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const
 const OF_TODAY = new Intl.DateTimeFormat('en', TIME)
@@ -26,6 +26,6 @@ export function readable(text: string, nowMs: number): string {
     .replace(/(?<=\btask )[a-z0-9]{25}\b/g, shortId)
 }
 
-export function withNodeNames(text: string, { nodes }: Picture): string {
+export function withNodeNames(text: string, { nodes }: Snapshot): string {
   return text.replace(/\b[a-z0-9]{25}\b/g, (id) => nodes.get(id)?.Name ?? id)
 }

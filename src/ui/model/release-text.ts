@@ -1,7 +1,7 @@
 // What a release has done, in one line.
 
 import type { ReleaseJson } from '../../api/releases/json.ts'
-import { shortName } from './picture.ts'
+import { shortName } from './snapshot.ts'
 
 type Summarised = Pick<ReleaseJson, 'Stack' | 'Cause' | 'Message' | 'Restores'> & {
   readonly Steps: readonly Pick<ReleaseJson['Steps'][number], 'Action' | 'Service'>[]

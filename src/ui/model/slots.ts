@@ -6,7 +6,7 @@ import { parseTime } from '../../lib/clock.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { type Condition, taskCondition } from './conditions.ts'
 import type { LogLine } from './log-reader.ts'
-import type { Picture } from './picture.ts'
+import type { Snapshot } from './snapshot.ts'
 
 export interface Slot {
   /** the slot's number; for a global service, the node's name */
@@ -24,13 +24,13 @@ export interface UpdateStep {
   readonly condition: Condition
 }
 
-export function nodeName({ nodes }: Picture, { NodeID = '' }: Pick<TaskJson, 'NodeID'>): string {
+export function nodeName({ nodes }: Snapshot, { NodeID = '' }: Pick<TaskJson, 'NodeID'>): string {
   return nodes.get(NodeID)?.Name ?? NodeID.slice(0, 12)
 }
 
 /** The name of the slot of a task that the store has forgotten. */
-export function keptSlotName({ slot, nodeId }: NonNullable<LogLine['kept']>, picture: Picture): string {
-  return slot === 0 ? nodeName(picture, { NodeID: nodeId }) : String(slot)
+export function keptSlotName({ slot, nodeId }: NonNullable<LogLine['kept']>, snapshot: Snapshot): string {
+  return slot === 0 ? nodeName(snapshot, { NodeID: nodeId }) : String(slot)
 }
 
 /** A list of tasks repeats the spec in each. So the page asks for about 100 current tasks a second at most, however often they change. */
@@ -38,17 +38,17 @@ export function taskListPauseMs(taskCount: number): number {
   return Math.min(taskCount * 10, 60_000)
 }
 
-export function slotsOf(tasks: readonly TaskJson[], picture: Picture): readonly Slot[] {
+export function slotsOf(tasks: readonly TaskJson[], snapshot: Snapshot): readonly Slot[] {
   const slots = new Map<string, TaskJson[]>()
   for (const task of tasks.toSorted((a, b) => createdMs(b) - createdMs(a))) {
-    const name = task.Slot === undefined ? nodeName(picture, task) : String(task.Slot)
+    const name = task.Slot === undefined ? nodeName(snapshot, task) : String(task.Slot)
     slots.set(name, [...(slots.get(name) ?? []), task])
   }
   return [...slots].map(([name, all]) => ({ name, tasks: all })).sort((a, b) => compareNatural(a.name, b.name))
 }
 
-/** The live picture is newer than the list of tasks, but has no task that has ended. */
-export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Picture): Condition {
+/** The live snapshot is newer than the list of tasks, but has no task that has ended. */
+export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Snapshot): Condition {
   const live = tasks.get(ID)
   if (live) return taskCondition(live, nodes.get(live.NodeID))
   if (Status.Cause?.EndedByNode) return { word: 'lost', tone: 'idle' }
@@ -57,7 +57,7 @@ export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Picture)
 }
 
 /** Leaves out the slots that the update does not touch. */
-export function updateSteps(slots: readonly Slot[], update: UpdateStatus, picture: Picture): readonly UpdateStep[] {
+export function updateSteps(slots: readonly Slot[], update: UpdateStatus, snapshot: Snapshot): readonly UpdateStep[] {
   const startMs = parseTime(update.StartedAt ?? '')
   const isOver = update.State === 'completed' || update.State === 'rollback_completed'
   const endMs = isOver ? parseTime(update.CompletedAt ?? '') : Infinity
@@ -65,12 +65,12 @@ export function updateSteps(slots: readonly Slot[], update: UpdateStatus, pictur
     const known = tasks.filter((task) => createdMs(task) <= endMs)
     const [newest] = known
     if (!newest) return []
-    if (!isOver && picture.tasks.get(newest.ID)?.Outdated)
+    if (!isOver && snapshot.tasks.get(newest.ID)?.Outdated)
       return [{ slot: name, from: newest, to: undefined, condition: { word: 'to do', tone: 'idle' } }]
     if (createdMs(newest) < startMs) return []
     // A rollback continues the failed update, and replaces the tasks of that update.
     const from = update.State?.startsWith('rollback') ? known[1] : known.find((task) => createdMs(task) < startMs)
-    const now = conditionOf(newest, picture)
+    const now = conditionOf(newest, snapshot)
     const condition: Condition = isOver || now.tone === 'good' ? { word: 'done', tone: 'good' } : now
     return [{ slot: name, from, to: newest, condition }]
   })

@@ -21,11 +21,11 @@ import { WhyCard } from '../service/why-card.tsx'
 import { DiskTable, Reservations } from './machine-parts.tsx'
 
 export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
-  const { picture, status } = useCluster()
+  const { snapshot, status } = useCluster()
   const { ID, Name, Role, Address } = node
   const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
   const paths = brokenPathsOf(ID, status.value?.Problems ?? [])
-  const tiles = columnsOf(picture, '').find((column) => column.node?.ID === ID)?.tiles ?? []
+  const tiles = columnsOf(snapshot, '').find((column) => column.node?.ID === ID)?.tiles ?? []
   const changes = JSON.stringify([node, tiles.map(({ id }) => id), problems.map(({ Key }) => Key)])
   const usage = useJson<UsageJson>(apiPath`/swarmd/stats?by=node&node=${ID}`, USAGE_EVERY_MS, changes)
   const why = useJson<WhyJson>(apiPath`/swarmd/why?type=node&of=${ID}`, USAGE_EVERY_MS, changes)
@@ -71,7 +71,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
           <DiskTable disks={machine.Disks} reason={usage.value?.Missing[0]?.Reason} />
         </Card>
       )}
-      {picture.nodes.size > 1 && (
+      {snapshot.nodes.size > 1 && (
         <Card title="Paths" tools={<Command line="swarmctl network check" />}>
           {paths.length > 0 ? (
             <ProblemList problems={paths} />

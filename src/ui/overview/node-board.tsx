@@ -25,9 +25,9 @@ const NAMED_TILES_MAX = 14
 const TILES_MAX = 140
 
 export function NodeBoard(): VNode {
-  const { picture } = useCluster()
+  const { snapshot } = useCluster()
   const [filter, setFilter] = useState('')
-  const columns = useMemo(() => columnsOf(picture, filter), [picture, filter])
+  const columns = useMemo(() => columnsOf(snapshot, filter), [snapshot, filter])
   const { value } = useJson<UsageJson>('/swarmd/stats?by=node', USAGE_EVERY_MS)
   const usage = new Map(value?.Rows.map((row) => [row.ID, row]))
   const [most, more] = useShowMore(columns.length, 60, 'node')
@@ -131,7 +131,7 @@ export function NodeAction({
   readonly node: OverviewNode
   readonly isSmall?: boolean
 }): VNode {
-  const { nodes } = useCluster().picture
+  const { nodes } = useCluster().snapshot
   // A machine that has joined again shares its name with its old node.
   const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
   const kind = node.Availability === 'active' ? 'drain' : 'activate'

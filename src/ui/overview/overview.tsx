@@ -14,8 +14,8 @@ import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { NodeBoard } from './node-board.tsx'
 
 export function Overview(): VNode {
-  const { picture, status } = useCluster()
-  const services = [...picture.services.values()]
+  const { snapshot, status } = useCluster()
+  const services = [...snapshot.services.values()]
   const count = status.error === undefined ? status.value?.Problems.length : undefined
   return (
     <>

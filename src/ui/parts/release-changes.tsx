@@ -5,7 +5,7 @@ import { releaseDiff, type ServiceDiff } from '../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useJson } from '../client/use-json.ts'
-import { shortName } from '../model/picture.ts'
+import { shortName } from '../model/snapshot.ts'
 import { FieldChanges } from './field-changes.tsx'
 import { WhenLoaded } from './when-loaded.tsx'
 

@@ -6,8 +6,8 @@ import { shellText } from '../../lib/shell-text.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import type { Loaded } from '../client/use-json.ts'
-import { shortName } from '../model/picture.ts'
 import { readable, withNodeNames } from '../model/readable.ts'
+import { shortName } from '../model/snapshot.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
@@ -16,7 +16,7 @@ import { Table } from '../parts/table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 
 export function HistoryCard({ why, stack }: { readonly why: Loaded<WhyJson>; readonly stack: string }): VNode {
-  const { picture } = useCluster()
+  const { snapshot } = useCluster()
   const [most, more] = useShowMore(why.value?.History.length ?? 0, 6, 'event')
   const command = why.value && (
     <Command line={shellText(['swarmctl', 'why', '--type', 'service', '-n', '100', why.value.Name])} />
@@ -35,7 +35,7 @@ export function HistoryCard({ why, stack }: { readonly why: Loaded<WhyJson>; rea
                   </td>
                   <td>{By}</td>
                   <td>{shortName(Task, stack)}</td>
-                  <td class="prose">{readable(withNodeNames(What, picture), clock.wallMs())}</td>
+                  <td class="prose">{readable(withNodeNames(What, snapshot), clock.wallMs())}</td>
                 </tr>
               ))}
           </Table>

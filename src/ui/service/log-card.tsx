@@ -11,9 +11,9 @@ import type { Condition } from '../model/conditions.ts'
 import { LOG_LIMITS } from '../model/log-buffer.ts'
 import type { LogLine } from '../model/log-reader.ts'
 import { literalPattern } from '../model/log-text.ts'
-import { shortName } from '../model/picture.ts'
 import { shortId } from '../model/readable.ts'
 import { keptSlotName, type Slot } from '../model/slots.ts'
+import { shortName } from '../model/snapshot.ts'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
@@ -97,7 +97,7 @@ export function LogCard({ service, slots }: LogCardProps): VNode {
 }
 
 function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
-  const { picture, isLive } = useCluster()
+  const { snapshot, isLive } = useCluster()
   const [tail, setTail] = useState(FIRST_TAIL)
   const path = taskId ? apiPath`/tasks/${taskId}/logs` : apiPath`/services/${service.ID}/logs`
   const { buffer, state, hasEarlier, problem, gaps } = useLog({ path, isEndless: taskId === '', search, tail })
@@ -106,7 +106,7 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
     if (state !== 'loading') setTail(Math.min(LOG_LIMITS.lines, 10 * Math.max(tail, buffer?.longestTail ?? 0)))
   }
   const nameOf = ({ taskId: id, kept }: LogLine): string =>
-    names.get(id) ?? (kept ? `${shortName(service.Name, service.Stack)}.${keptSlotName(kept, picture)}` : '')
+    names.get(id) ?? (kept ? `${shortName(service.Name, service.Stack)}.${keptSlotName(kept, snapshot)}` : '')
   const grep = search === '' ? [] : ['--grep', literalPattern(search), '--ignore-case']
   const command = ['swarmctl', 'service', 'logs', '-ft', '-n', String(tail), ...grep, taskId || service.Name]
   const noLines = search === '' ? 'The log is empty.' : 'No line has this text.'

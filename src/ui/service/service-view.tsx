@@ -29,21 +29,21 @@ import { UpdateCard } from './update-card.tsx'
 import { UsageCard } from './usage-card.tsx'
 import { WhyCard } from './why-card.tsx'
 
-/** The live picture triggers a read at each change. This interval only finds what the picture lacks, such as a failing health check. */
+/** The live snapshot triggers a read at each change. This interval only finds what the snapshot lacks, such as a failing health check. */
 const EVERY_MS = 10_000
 
 export function ServiceView({ service }: { readonly service: OverviewService }): VNode {
-  const { picture, status } = useCluster()
+  const { snapshot, status } = useCluster()
   const { ID, Name, Stack, Mode, Image, Ports, Running, Desired, Version } = service
   const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
-  const current = [...picture.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)
+  const current = [...snapshot.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)
   const changes = JSON.stringify([service, current])
   const pauseMs = taskListPauseMs(current.length)
   const details = useJson<ServiceJson>(apiPath`/services/${ID}`, EVERY_MS, Version).value
   const filters = JSON.stringify({ service: { [ID]: true } })
   const tasks = useJson<readonly TaskJson[]>(apiPath`/tasks?filters=${filters}`, EVERY_MS, changes, pauseMs)
   const why = useJson<WhyJson>(apiPath`/swarmd/why?type=service&of=${ID}&limit=100`, EVERY_MS, changes, pauseMs)
-  const slots = useMemo(() => slotsOf(tasks.value ?? [], picture), [tasks.value, picture.nodes])
+  const slots = useMemo(() => slotsOf(tasks.value ?? [], snapshot), [tasks.value, snapshot.nodes])
   const mayReadLogs = useMay('logs')
   const isAdmin = useMay('administer')
   return (

@@ -10,9 +10,9 @@ import { countText } from '../../lib/count-text.ts'
 import { TerminalButton } from '../actions/action-button.tsx'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
-import { isOnLostNode, shortName } from '../model/picture.ts'
 import { readable, shortId } from '../model/readable.ts'
 import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
+import { isOnLostNode, shortName } from '../model/snapshot.ts'
 import { imageText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
@@ -58,13 +58,13 @@ export function TaskTable({ service, slots }: TaskTableProps): VNode {
 }
 
 function SlotRows({ service, slot }: SlotRowsProps): VNode {
-  const { picture } = useCluster()
+  const { snapshot } = useCluster()
   const [isOpen, setOpen] = useState(false)
   const name = `${shortName(service.Name, service.Stack)}.${slot.name}`
   const fullName = `${service.Name}.${slot.name}`
   // During an update with the order start-first, two tasks of the slot run.
   const current = slot.tasks.filter(
-    ({ ID, Status }, index) => index === 0 || (Status.State === 'running' && picture.tasks.has(ID)),
+    ({ ID, Status }, index) => index === 0 || (Status.State === 'running' && snapshot.tasks.has(ID)),
   )
   const earlier = slot.tasks.filter((task) => !current.includes(task))
   return (
@@ -88,7 +88,7 @@ function SlotRows({ service, slot }: SlotRowsProps): VNode {
               {earlier.length} earlier
             </button>
           )}
-          {task.Status.State === 'running' && !isOnLostNode(picture, task.NodeID) && (
+          {task.Status.State === 'running' && !isOnLostNode(snapshot, task.NodeID) && (
             <TerminalButton target={{ taskId: task.ID, nodeId: task.NodeID ?? '', name: fullName }} />
           )}
         </TaskRow>
@@ -100,7 +100,7 @@ function SlotRows({ service, slot }: SlotRowsProps): VNode {
 }
 
 function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VNode {
-  const { picture } = useCluster()
+  const { snapshot } = useCluster()
   const image = task.Spec?.ContainerSpec?.Image ?? ''
   return (
     <tr class={isEarlier ? 'earlier' : undefined}>
@@ -108,11 +108,11 @@ function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VN
         <span class={isEarlier ? 'unseen' : undefined}>{name}</span> <code class="muted">{shortId(task.ID)}</code>
       </th>
       <td>
-        <Badge {...conditionOf(task, picture)} />
+        <Badge {...conditionOf(task, snapshot)} />
       </td>
-      <td>{nodeName(picture, task) || '–'}</td>
+      <td>{nodeName(snapshot, task) || '–'}</td>
       <td>
-        {task.Status.State === 'running' && isOnLostNode(picture, task.NodeID) ? (
+        {task.Status.State === 'running' && isOnLostNode(snapshot, task.NodeID) ? (
           '–'
         ) : (
           <Ago time={task.Status.Timestamp ?? ''} />

@@ -10,9 +10,9 @@ import { countText } from '../../lib/count-text.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import type { Condition } from '../model/conditions.ts'
-import { shortName } from '../model/picture.ts'
 import { readable, shortId } from '../model/readable.ts'
 import { type Slot, type UpdateStep, updateSteps } from '../model/slots.ts'
+import { shortName } from '../model/snapshot.ts'
 import { imageText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
@@ -38,7 +38,7 @@ const CONDITIONS: Readonly<Record<UpdateState, Condition>> = {
 export function UpdateCard({ service, details, slots }: UpdateCardProps): VNode | null {
   const { UpdateStatus: update = {}, Spec, PreviousSpec } = details
   const { State, StartedAt = '', CompletedAt, Message = '' } = update
-  const steps = updateSteps(slots, update, useCluster().picture)
+  const steps = updateSteps(slots, update, useCluster().snapshot)
   const [most, more] = useShowMore(steps.length, 12, 'step')
   const [isOpened, setOpened] = useState(false)
   if (!State) return null

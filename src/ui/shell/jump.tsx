@@ -35,7 +35,7 @@ export function JumpButton(): VNode {
 
 function Jump({ onClose }: { readonly onClose: () => void }): VNode {
   const [typed, setTyped] = useState('')
-  const targets = jumpTargets(useCluster().picture, typed)
+  const targets = jumpTargets(useCluster().snapshot, typed)
   const submit = (event: Event): void => {
     event.preventDefault()
     const [first] = targets

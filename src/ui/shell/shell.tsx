@@ -11,9 +11,9 @@ import { ActionHost } from '../actions/action-button.tsx'
 import { getJson } from '../client/get-json.ts'
 import { ClusterContext, useCluster } from '../client/use-cluster.ts'
 import { type Loaded, useJson } from '../client/use-json.ts'
-import { type Followed, usePicture } from '../client/use-picture.ts'
-import { serviceNamed, servicesOf } from '../model/picture.ts'
+import { type Followed, useSnapshot } from '../client/use-snapshot.ts'
 import { OVERVIEW_LINK, type Place, placeOf } from '../model/place.ts'
+import { serviceNamed, servicesOf } from '../model/snapshot.ts'
 import { sentenceText } from '../model/texts.ts'
 import { NodeView } from '../node/node-view.tsx'
 import { Overview } from '../overview/overview.tsx'
@@ -29,8 +29,8 @@ const STATUS_EVERY_MS = 4_000
 const RIGHTS_EVERY_MS = 30_000
 
 export function Shell(): VNode {
-  const { picture, lost } = usePicture()
-  const status = useJson<StatusJson>('/swarmd/status', STATUS_EVERY_MS, picture)
+  const { snapshot, lost } = useSnapshot()
+  const status = useJson<StatusJson>('/swarmd/status', STATUS_EVERY_MS, snapshot)
   // A change of the user's rights ends the stream.
   const user = useJson<WhoamiJson>('/swarmd/whoami', RIGHTS_EVERY_MS, lost === undefined)
   const session = useSession()
@@ -39,11 +39,11 @@ export function Shell(): VNode {
     main.current?.focus()
     scrollTo(0, 0)
   })
-  if (!picture || !user.value || !session.value) {
+  if (!snapshot || !user.value || !session.value) {
     return <Start error={lost?.reason ?? user.error ?? session.error} />
   }
   return (
-    <ClusterContext.Provider value={{ picture, isLive: !lost, status, user: user.value, session: session.value }}>
+    <ClusterContext.Provider value={{ snapshot, isLive: !lost, status, user: user.value, session: session.value }}>
       <ActionHost>
         <Sidebar place={place} isLive={!lost} onSkip={() => main.current?.focus()} />
         <main ref={main} tabIndex={-1} class={lost && 'stale'}>
@@ -56,14 +56,14 @@ export function Shell(): VNode {
 }
 
 function View({ place }: { readonly place: Place }): VNode {
-  const { picture, status } = useCluster()
+  const { snapshot, status } = useCluster()
   if (place.view === 'overview') return <Overview />
   const { view, name } = place
-  const service = view === 'service' ? serviceNamed(picture, name) : undefined
+  const service = view === 'service' ? serviceNamed(snapshot, name) : undefined
   if (service) return <ServiceView key={service.ID} service={service} />
-  const node = view === 'node' ? picture.nodes.get(name) : undefined
+  const node = view === 'node' ? snapshot.nodes.get(name) : undefined
   if (node) return <NodeView node={node} />
-  const services = view === 'stack' ? servicesOf(picture, name) : []
+  const services = view === 'stack' ? servicesOf(snapshot, name) : []
   if (services.length > 0) return <StackView stack={name} services={services} />
   return (
     <>

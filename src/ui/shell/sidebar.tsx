@@ -6,8 +6,8 @@ import type { OverviewService } from '../../api/observe/overview.ts'
 import { countText } from '../../lib/count-text.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { serviceCondition, type Tone, toneOf } from '../model/conditions.ts'
-import { serviceNamed, servicesOf, shortName, stackNames } from '../model/picture.ts'
 import { linkTo, OVERVIEW_LINK, type Place } from '../model/place.ts'
+import { serviceNamed, servicesOf, shortName, stackNames } from '../model/snapshot.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
 import { JumpButton } from './jump.tsx'
 import { ThemeButton } from './theme-button.tsx'
@@ -22,13 +22,13 @@ interface SidebarProps {
 const LINKS_MAX = 40
 
 export function Sidebar({ place, isLive, onSkip }: SidebarProps): VNode {
-  const { picture, status, user, session } = useCluster()
+  const { snapshot, status, user, session } = useCluster()
   const [isOpen, setOpen] = useState(false)
   useEffect(() => setOpen(false), [place])
   const problems = status.value?.Problems ?? []
   const openStack =
-    place.view === 'overview' ? '' : place.view === 'stack' ? place.name : serviceNamed(picture, place.name)?.Stack
-  const loose = servicesOf(picture, '')
+    place.view === 'overview' ? '' : place.view === 'stack' ? place.name : serviceNamed(snapshot, place.name)?.Stack
+  const loose = servicesOf(snapshot, '')
   return (
     <header class={isOpen ? 'sidebar open' : 'sidebar'}>
       <button type="button" class="skip" onClick={onSkip}>
@@ -61,9 +61,9 @@ export function Sidebar({ place, isLive, onSkip }: SidebarProps): VNode {
             </span>
           )}
         </a>
-        {picture.services.size > loose.length && <h2>Stacks</h2>}
+        {snapshot.services.size > loose.length && <h2>Stacks</h2>}
         <ul>
-          {stackNames(picture)
+          {stackNames(snapshot)
             .filter((stack, index) => index < LINKS_MAX || stack === openStack)
             .map((stack) => (
               <li key={stack}>
@@ -73,7 +73,7 @@ export function Sidebar({ place, isLive, onSkip }: SidebarProps): VNode {
                   icon="stack"
                   tone={toneOf(problems.filter(({ Stack }) => Stack === stack))}
                 />
-                {stack === openStack && <ServiceLinks services={servicesOf(picture, stack)} />}
+                {stack === openStack && <ServiceLinks services={servicesOf(snapshot, stack)} />}
               </li>
             ))}
         </ul>

@@ -7,8 +7,8 @@ import type { OverviewService } from '../../api/observe/overview.ts'
 import type { VolumeJson } from '../../api/volumes/json.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { serviceCondition } from '../model/conditions.ts'
-import { shortName } from '../model/picture.ts'
 import { linkTo } from '../model/place.ts'
+import { shortName } from '../model/snapshot.ts'
 import { type Box, stackGraph } from '../model/stack-graph.ts'
 import { Icon } from '../parts/icon.tsx'
 import { useShowMore } from '../parts/show-more.tsx'
@@ -29,7 +29,7 @@ const COLUMNS = [
 ] as const
 
 export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
-  const { picture, status } = useCluster()
+  const { snapshot, status } = useCluster()
   const scroller = useRef<HTMLDivElement>(null)
   // A phone has room for one column, and the services are in the middle one.
   useLayoutEffect(() => {
@@ -42,7 +42,7 @@ export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
   const neighboursOf = ({ key }: Box): readonly Box[] =>
     edges.flatMap(([from, to]) => (from.key === key ? [to] : to.key === key ? [from] : []))
   const content = (box: Box): VNode => {
-    const service = picture.services.get(box.key)
+    const service = snapshot.services.get(box.key)
     const name = <span class="name">{shortName(box.name, stack)}</span>
     if (!service) {
       return (

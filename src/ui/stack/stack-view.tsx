@@ -33,9 +33,9 @@ interface StackViewProps {
 const EVERY_MS = 5_000
 
 export function StackView({ stack, services }: StackViewProps): VNode {
-  const { picture, status } = useCluster()
+  const { snapshot, status } = useCluster()
   const problems = status.value?.Problems.filter(({ Stack }) => Stack === stack) ?? []
-  const isOurs = (id: string): boolean => picture.services.get(id)?.Stack === stack
+  const isOurs = (id: string): boolean => snapshot.services.get(id)?.Stack === stack
   const versions = services.map(({ Version, Running }) => `${Version} ${Running}`).join()
   const releases = useJson<readonly ReleaseJson[]>(apiPath`/swarmd/stacks/${stack}/releases`, EVERY_MS, versions)
   const jobs = useList<JobJson>('/swarmd/jobs', versions, ({ ID }) => isOurs(ID))

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import type { VolumeJson } from '../../api/volumes/json.ts'
 import type { Tone } from '../model/conditions.ts'
-import { shortName } from '../model/picture.ts'
+import { shortName } from '../model/snapshot.ts'
 import { bytesText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'

@@ -7,7 +7,7 @@ import { shellText } from '../../lib/shell-text.ts'
 import { ENDED } from '../client/get-json.ts'
 import { openStream, type Stream } from '../client/open-stream.ts'
 import { useCluster } from '../client/use-cluster.ts'
-import { isOnLostNode } from '../model/picture.ts'
+import { isOnLostNode } from '../model/snapshot.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Warning } from '../parts/warning.tsx'
@@ -25,7 +25,7 @@ interface TerminalDialogProps {
 }
 
 export function TerminalDialog({ target: { taskId, nodeId, name }, onClose }: TerminalDialogProps): VNode {
-  const { picture, isLive } = useCluster()
+  const { snapshot, isLive } = useCluster()
   const element = useRef<HTMLDivElement>(null)
   const [end, setEnd] = useState<StreamEnd>()
   useEffect(() => {
@@ -38,7 +38,7 @@ export function TerminalDialog({ target: { taskId, nodeId, name }, onClose }: Te
       <div class="shell">
         <Command line={shellText(['swarmctl', 'exec', '-it', taskId.slice(0, 12), '--', 'sh'])} />
         {!end && !isLive && <Warning>The manager does not answer, so the shell may not get what you type.</Warning>}
-        {!end && isLive && isOnLostNode(picture, nodeId) && (
+        {!end && isLive && isOnLostNode(snapshot, nodeId) && (
           <Warning>The task’s node is down, so the shell does not answer.</Warning>
         )}
         <div class="screen">

@@ -4,16 +4,16 @@ import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 
 /** Each map has the id as its key. Nodes and services are in the order of their names. */
-export interface Picture {
+export interface Snapshot {
   readonly nodes: ReadonlyMap<string, OverviewNode>
   readonly services: ReadonlyMap<string, OverviewService>
   readonly tasks: ReadonlyMap<string, OverviewTask>
 }
 
-/** Returns `picture` itself if the line changes nothing. */
-export function applyOverview(picture: Picture | undefined, line: OverviewJson): Picture {
+/** Returns `snapshot` itself if the line changes nothing. */
+export function applyOverview(snapshot: Snapshot | undefined, line: OverviewJson): Snapshot {
   const { Complete, Nodes, Services, Tasks, Removed } = line
-  const before = Complete ? undefined : picture
+  const before = Complete ? undefined : snapshot
   if (before && [Nodes, Services, Tasks, Removed].every(({ length }) => length === 0)) return before
   const merged = <T extends { readonly ID: string }>(
     old: ReadonlyMap<string, T> | undefined,
@@ -35,21 +35,21 @@ function byName<T extends { readonly Name: string }>(objects: ReadonlyMap<string
   return new Map([...objects].sort(([, a], [, b]) => compareNatural(a.Name, b.Name)))
 }
 
-export function servicesOf({ services }: Picture, stack: string): readonly OverviewService[] {
+export function servicesOf({ services }: Snapshot, stack: string): readonly OverviewService[] {
   return [...services.values()].filter(({ Stack }) => Stack === stack)
 }
 
-export function stackNames({ services }: Picture): readonly string[] {
+export function stackNames({ services }: Snapshot): readonly string[] {
   const names = new Set([...services.values()].map(({ Stack }) => Stack))
   return [...names].filter((name) => name !== '').sort(compareNatural)
 }
 
-export function serviceNamed({ services }: Picture, name: string): OverviewService | undefined {
+export function serviceNamed({ services }: Snapshot, name: string): OverviewService | undefined {
   return [...services.values()].find(({ Name }) => Name === name)
 }
 
 /** The node of a lost task cannot report, so the task's stored state and time are those from before. */
-export function isOnLostNode({ nodes }: Picture, nodeId = ''): boolean {
+export function isOnLostNode({ nodes }: Snapshot, nodeId = ''): boolean {
   return nodes.get(nodeId)?.State === 'down'
 }
 

@@ -3,13 +3,13 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { OverviewJson } from '../../api/observe/overview.ts'
 import { sleep, type Timer } from '../../lib/clock.ts'
-import { applyOverview, type Picture } from '../model/picture.ts'
+import { applyOverview, type Snapshot } from '../model/snapshot.ts'
 import { clock } from './clock.ts'
 import { byLines, openStream } from './open-stream.ts'
 
 export interface Followed {
-  readonly picture?: Picture | undefined
-  /** set while the picture is not live */
+  readonly snapshot?: Snapshot | undefined
+  /** set while the snapshot is not live */
   readonly lost?: { readonly reason: string; readonly sinceMs: number } | undefined
 }
 
@@ -17,7 +17,7 @@ const RETRY_MS = 1_000
 /** A manager sends a line every 10 s, and `swarmctl ui` reports its silence after 15 s. So a longer silence is that of `swarmctl ui` or of a tunnel. */
 const SILENCE_MS = 18_000
 
-export function usePicture(): Followed {
+export function useSnapshot(): Followed {
   const [followed, setFollowed] = useState<Followed>({})
   useEffect(() => {
     const stop = new AbortController()
@@ -28,7 +28,7 @@ export function usePicture(): Followed {
 }
 
 async function follow(show: (followed: Followed) => void, signal: AbortSignal): Promise<void> {
-  let picture: Picture | undefined
+  let snapshot: Snapshot | undefined
   let heardMs = clock.wallMs()
   while (!signal.aborted) {
     const attempt = new AbortController()
@@ -39,15 +39,15 @@ async function follow(show: (followed: Followed) => void, signal: AbortSignal): 
       silence.cancel()
       silence = clock.setTimer(SILENCE_MS, end)
       heardMs = clock.wallMs()
-      for (const line of lines) picture = applyOverview(picture, JSON.parse(line) as OverviewJson)
-      show({ picture })
+      for (const line of lines) snapshot = applyOverview(snapshot, JSON.parse(line) as OverviewJson)
+      show({ snapshot })
     }
     const order = { kind: 'get', path: '/swarmd/overview?follow=1' } as const
     const { error } = await openStream(order, byLines(onLines), attempt.signal).ended
     silence.cancel()
     signal.removeEventListener('abort', end)
     const reason = attempt.signal.aborted ? 'swarmctl ui is silent.' : (error ?? 'The manager has ended the stream.')
-    show({ picture, lost: { reason, sinceMs: heardMs } })
+    show({ snapshot, lost: { reason, sinceMs: heardMs } })
     await sleep(clock, RETRY_MS, signal)
   }
 }
