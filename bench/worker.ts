@@ -12,7 +12,7 @@ import { DockerExecutor } from '../src/worker/docker/docker-executor.ts'
 import { Limiter } from '../src/worker/docker/limiter.ts'
 import { TaskManager } from '../src/worker/task-manager.ts'
 import { BOX_IMAGE, WorkerEngine } from '../test/e2e/worker-engine.ts'
-import { makeOrder, makeTask } from '../test/worker/task-factory.ts'
+import { makeResolvedTask, makeTask } from '../test/worker/task-factory.ts'
 
 const [containers = 50, rounds = 3] = process.argv.slice(2).map(Number)
 const NODE_ID = 'bench'
@@ -49,7 +49,7 @@ async function managed(engine: WorkerEngine, image: string, concurrency: number)
     clock,
     random,
     log: silentLog,
-    order: (task) => makeOrder(task),
+    resolve: (task) => makeResolvedTask(task),
     onStatus: (task, status) => {
       if (status.state === 'running' && running.add(task.id).size === containers) done()
     },

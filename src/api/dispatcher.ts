@@ -12,7 +12,7 @@ import type { NextImage } from './images/next-image.ts'
 import type { KeptQuery } from './logs/kept-logs.ts'
 import type { LogOptions } from './logs/log-options.ts'
 import type { ProbeRequest } from './network-check.ts'
-import type { NodeOrder, OrderNote } from './node-order.ts'
+import type { CommandNote, NodeCommand } from './node-command.ts'
 import type { NodeRanges } from './node-ranges.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { UsageQuery } from './observe/usage-report.ts'
@@ -355,8 +355,8 @@ export type StreamRequest =
    * (see Tunnel).
    */
   | { readonly kind: 'tunnel' }
-  /** a tunnel too, for any order; only for nodes whose description has `VolumeProblem` */
-  | { readonly kind: 'volume'; readonly order: NodeOrder }
+  /** a tunnel too, for any command; only for nodes whose description has `VolumeProblem` */
+  | { readonly kind: 'volume'; readonly order: NodeCommand }
 
 /**
  * Frames on a `/bulk` connection, each encode([DISPATCHER_PROTOCOL_VERSION, frame]). The worker sends `open` first. It
@@ -376,7 +376,7 @@ export type StreamFrame =
    */
   | { readonly kind: 'data'; readonly data: Uint8Array }
   /** a message beside the data, which needs no credit */
-  | { readonly kind: 'note'; readonly note: OrderNote }
+  | { readonly kind: 'note'; readonly note: CommandNote }
   | { readonly kind: 'end' }
   | { readonly kind: 'error'; readonly code: string; readonly message: string }
 

@@ -328,7 +328,7 @@ export interface NodeDescription {
   readonly FailingRoutes?: readonly FailingRoute[]
   /** undefined if the node runs no HTTP proxy */
   readonly Proxy?: ProxyReport
-  /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no orders about volumes. */
+  /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no commands about volumes. */
   readonly VolumeProblem?: string
 }
 

@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream'
 import { BufferCollector } from '../lib/buffer-collector.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
 import type { StreamFrame } from './dispatcher.ts'
-import type { OrderNote } from './node-order.ts'
+import type { CommandNote } from './node-command.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024
 /** Limit of unread data in one direction. Copying files needs a higher limit than logs (STREAM_CREDIT_BYTES). */
@@ -33,7 +33,7 @@ export interface TunnelConnection {
  */
 export class Tunnel extends Duplex {
   readonly #connection: TunnelConnection
-  readonly #notes: OrderNote[] = []
+  readonly #notes: CommandNote[] = []
   readonly #garbage = new BufferCollector()
   #onNote: () => void = () => {}
   /** whether `end` has arrived; the reader may still be behind */
@@ -79,12 +79,12 @@ export class Tunnel extends Duplex {
     } else if (frame.kind === 'error') this.destroy(new CodedError(frame.code, frame.message))
   }
 
-  sendNote(note: OrderNote): void {
+  sendNote(note: CommandNote): void {
     this.#try({ kind: 'note', note })
   }
 
   /** One caller at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
-  async nextNote(): Promise<OrderNote> {
+  async nextNote(): Promise<CommandNote> {
     while (this.#notes.length === 0) {
       if (this.destroyed || this.#isLost) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')
       await new Promise<void>((resolve) => {

@@ -52,7 +52,7 @@ import { CurrentIdentity, certificateOf, type Identity } from './identity/identi
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
 import { CertificateRenewer, overdueCertificate } from './identity/renewal.ts'
-import { imageOrders } from './image-orders.ts'
+import { imageCommands } from './image-commands.ts'
 import type { Machine } from './machine.ts'
 import { ManagerRole } from './manager-role.ts'
 import type { MembershipFacts } from './metrics/node-facts.ts'
@@ -205,7 +205,7 @@ export class ClusterNode {
         dismiss: () => dataPlane.dismissWitness(),
       },
       volumes: this.volumes,
-      images: imageOrders(new Engine(engineAddress, clock)),
+      images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,
       logs: this.#logs,

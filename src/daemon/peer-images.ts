@@ -73,14 +73,14 @@ async function imageOfContainer(engine: Engine, containerId: string): Promise<re
 
 /** Leaves the reading and sending to the nodes, and falls back on `relayed`. */
 function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
-  const { orders, nodeIds, signal } = route
+  const { commands, nodeIds, signal } = route
   const name = savedName(relayed.image, relayed.name)
   let read: Promise<ImageContents> | undefined
   return {
     ...relayed,
     contents: () => {
-      // An older node does not know the order, and a listing may be too large for an answer.
-      read ??= orders
+      // An older node does not know the command, and a listing may be too large for an answer.
+      read ??= commands
         .call(nodeIds[0], { kind: 'list-image', name }, signal)
         .then((text) => listedContents(String(text), relayed.image.id), relayed.contents)
       return read

@@ -29,7 +29,7 @@ import { VOLUME_TIES } from './volumes/volume-ties.ts'
 export interface ControlLoopOptions extends LoopOptions {
   /** default: a new allocator */
   readonly allocator?: Allocator
-  /** undefined where no nodes take orders about volumes */
+  /** undefined where no nodes take commands about volumes */
   readonly volumeKeeper?: Controller
   /** While it returns true, the loops take only a twentieth of the time. */
   readonly mustYield?: () => boolean

@@ -14,7 +14,7 @@ import { createControlLoops } from './control-loops.ts'
 import type { Dispatcher } from './dispatcher/dispatcher.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Links } from './links/links.ts'
-import { NodeOrders } from './links/node-orders.ts'
+import { NodeCommands } from './links/node-commands.ts'
 import type { KeyedLoop } from './loop/keyed-loop.ts'
 import type { LoopOptions } from './loop/loop-options.ts'
 import { type Consensus, RoleManager } from './membership/role-manager.ts'
@@ -113,14 +113,14 @@ export class Leadership {
     const shared = { view: store, subscribe, proposer, clock, random, log }
     this.#allocator = new Allocator()
     const web = acme ? [new AcmeOrders({ ...shared, acme }), new RenewalWatch({ ...shared, acme })] : []
-    const orders = new NodeOrders(
-      (nodeId, order) => dispatcher.tunnel(nodeId, undefined, { kind: 'volume', order }),
+    const commands = new NodeCommands(
+      (nodeId, command) => dispatcher.tunnel(nodeId, undefined, { kind: 'volume', order: command }),
       clock,
     )
-    const surveyor = new Surveyor({ ...shared, orders })
-    const links = new Links({ ...shared, orders })
-    const keeper = new VolumeKeeper({ ...shared, orders, links, surveyor })
-    this.#volumes = { orders, links, surveyor, keeper }
+    const surveyor = new Surveyor({ ...shared, commands })
+    const links = new Links({ ...shared, commands })
+    const keeper = new VolumeKeeper({ ...shared, commands, links, surveyor })
+    this.#volumes = { commands, links, surveyor, keeper }
     const mustYield = () => dispatcher.areReturning
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper, mustYield })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]

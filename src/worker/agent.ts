@@ -43,7 +43,7 @@ import { NodeDescriber } from './node-describer.ts'
 import { PlannedStop } from './planned-stop.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { RequestCounter } from './proxy/request-counter.ts'
-import type { NodeImages } from './serve-order.ts'
+import type { NodeImages } from './serve-command.ts'
 import type { AgentMessage, SessionOptions, Welcome } from './session.ts'
 import { type ManagerSession, SessionKeeper } from './session-keeper.ts'
 import { StatusSender } from './status-sender.ts'
@@ -62,9 +62,9 @@ export interface AgentOptions {
   readonly executor: Executor
   /** the data plane of this machine, which outlives the worker; undefined if the node has none */
   readonly dataPlane?: DataPlane
-  /** undefined if the node takes no orders about volumes */
+  /** undefined if the node takes no commands about volumes */
   readonly volumes?: NodeVolumes
-  /** undefined if the node takes no orders about images */
+  /** undefined if the node takes no commands about images */
   readonly images?: NodeImages
   /** undefined if all transfers of the node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
@@ -255,7 +255,7 @@ export class Agent {
   /** The names that the images of this node's tasks may have, including ended tasks and those that an update will bring. */
   taskImages(): readonly string[] {
     const ofTasks = this.tasks().map(({ serviceId, spec }) => ({ serviceId, image: spec.ContainerSpec?.Image }))
-    return [...ofTasks, ...(this.#prefetcher?.orders ?? [])].flatMap(({ serviceId, image }) =>
+    return [...ofTasks, ...(this.#prefetcher?.commands ?? [])].flatMap(({ serviceId, image }) =>
       image === undefined ? [] : [image, copyName(serviceId, image)],
     )
   }
@@ -312,7 +312,7 @@ export class Agent {
       dataPlane,
       volumes,
       contact: this.#contact,
-      order: (task) => this.#order(task),
+      resolve: (task) => this.#resolve(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
       onEnded: () => this.#link?.released(),
       proxyReady: (taskId, signal) => proxies.configured(taskId, signal),
@@ -448,9 +448,9 @@ export class Agent {
     })
   }
 
-  #order(task: Task) {
+  #resolve(task: Task) {
     const { description } = this.#describer
-    return description && this.#assignments.order(task, { id: this.#options.nodeId, description })
+    return description && this.#assignments.resolve(task, { id: this.#options.nodeId, description })
   }
 
   #watcher(tasks: TaskManager): ContainerWatcher {
@@ -590,7 +590,7 @@ export class Agent {
         this.#options.onClusterChange(message)
         return
       case 'open-stream':
-        // An order ends with its session, because the next leader gives its own orders.
+        // A command ends with its session, because the next leader gives its own commands.
         running.scope.spawn('stream', (signal) =>
           running.streams.serve(message, leader, message.request.kind === 'volume' ? session.signal : signal),
         )

@@ -9,7 +9,7 @@ import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import { type Digests, OBJECTS, type UpdateSummary } from '../api/resumption.ts'
 import type { NodeDescription } from '../api/spec.ts'
 import { compareText } from '../lib/compare-text.ts'
-import type { TaskOrder } from './executor.ts'
+import type { ResolvedTask } from './executor.ts'
 
 export type AssignmentsMessage = Extract<ManagerMessage, { kind: 'assignments' }>
 
@@ -170,7 +170,7 @@ export class AssignmentSet {
   /**
    * Collects all objects that the task's container needs; undefined while a config, a secret's payload or the registry login is missing.
    */
-  order(task: Task, node: { readonly id: string; readonly description: NodeDescription }): TaskOrder | undefined {
+  resolve(task: Task, node: { readonly id: string; readonly description: NodeDescription }): ResolvedTask | undefined {
     const secrets = new Map<string, Secret>()
     const configs = new Map<string, Config>()
     const networks = new Map<string, Network>()

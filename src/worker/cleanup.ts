@@ -21,7 +21,7 @@ export interface CleanupOptions {
 export async function removeAllTasks(options: CleanupOptions, signal: AbortSignal): Promise<void> {
   const { executor, clock, random, log } = options
   const scope = new Scope(signal)
-  const tasks = new TaskManager({ executor, clock, random, log, order: () => undefined, onStatus: () => {} })
+  const tasks = new TaskManager({ executor, clock, random, log, resolve: () => undefined, onStatus: () => {} })
   try {
     tasks.confirm()
     scope.spawn('engine', (inner) => executor.watch(tasks, inner))

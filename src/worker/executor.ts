@@ -36,7 +36,7 @@ export interface ObservedContainer {
 }
 
 /** A task with all objects that its container needs. */
-export interface TaskOrder {
+export interface ResolvedTask {
   readonly task: Task
   readonly node: { readonly id: string; readonly hostname: string; readonly platform: Platform }
   readonly secrets: ReadonlyMap<string, Secret>
@@ -83,9 +83,9 @@ export interface Executor {
   /** Watches the containers until `signal` aborts, also across restarts of the engine. Only one watch at a time. */
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
-  prepare(order: TaskOrder, signal: AbortSignal): Promise<ObservedContainer>
+  prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer>
   /** Gets an image as `prepare` would. @returns undefined if the engine has it now. An executor without this method needs no images. */
-  fetchImage?(order: NextImage, signal: AbortSignal): Promise<MissingImage | undefined>
+  fetchImage?(command: NextImage, signal: AbortSignal): Promise<MissingImage | undefined>
   /**
    * Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. If the engine
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.

@@ -20,7 +20,7 @@ export interface ImagePrefetcherOptions {
 }
 
 interface Fetch {
-  order: NextImage
+  command: NextImage
   readonly abort: AbortController
   /** as in NextImageReport; undefined until the first attempt has ended */
   error: string | undefined
@@ -39,22 +39,22 @@ export class ImagePrefetcher {
     this.#options = options
   }
 
-  get orders(): readonly NextImage[] {
-    return [...this.#fetches.values()].map(({ order }) => order)
+  get commands(): readonly NextImage[] {
+    return [...this.#fetches.values()].map(({ command }) => command)
   }
 
-  /** Replaces all orders. A fetch that has no order any more is cancelled. */
-  set(orders: readonly NextImage[]): void {
-    const wanted = new Map(orders.map((order) => [keyOf(order), order]))
+  /** Replaces all commands. A fetch that has no command any more is cancelled. */
+  set(commands: readonly NextImage[]): void {
+    const wanted = new Map(commands.map((command) => [keyOf(command), command]))
     for (const [key, { abort }] of this.#fetches) {
       if (wanted.has(key)) continue
       abort.abort()
       this.#fetches.delete(key)
     }
-    for (const [key, order] of wanted) {
+    for (const [key, command] of wanted) {
       const known = this.#fetches.get(key)
-      const fetch = known ?? { order, abort: new AbortController(), error: undefined }
-      fetch.order = order
+      const fetch = known ?? { command, abort: new AbortController(), error: undefined }
+      fetch.command = command
       this.#fetches.set(key, fetch)
       if (known) this.#report(fetch)
       else this.#options.scope.spawn('next image', () => this.#run(fetch))
@@ -64,7 +64,7 @@ export class ImagePrefetcher {
   async #run(fetch: Fetch): Promise<void> {
     const { signal } = fetch.abort
     for (let retries = 0; !signal.aborted; retries++) {
-      const work = fetch.order.reportIn.length > 0 ? 'finish' : 'begin'
+      const work = fetch.command.reportIn.length > 0 ? 'finish' : 'begin'
       if (await this.#limiter.run(work, async () => signal.aborted || this.#attempt(fetch))) return
       await sleep(this.#options.clock, backoffMs(RETRY_MS, retries), signal)
     }
@@ -73,9 +73,9 @@ export class ImagePrefetcher {
   /** @returns whether the result is final */
   async #attempt(fetch: Fetch): Promise<boolean> {
     const { executor, log } = this.#options
-    const { order, abort } = fetch
+    const { command, abort } = fetch
     try {
-      const missing = await executor.fetchImage?.(order, abort.signal)
+      const missing = await executor.fetchImage?.(command, abort.signal)
       if (abort.signal.aborted) return true
       fetch.error = missing?.problem ?? ''
       this.#report(fetch)
@@ -83,12 +83,13 @@ export class ImagePrefetcher {
       return !missing || missing.isRefused
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      if (!abort.signal.aborted) log.warn({ image: order.image, err: errorMessage(error) }, 'could not fetch an image')
+      if (!abort.signal.aborted)
+        log.warn({ image: command.image, err: errorMessage(error) }, 'could not fetch an image')
       return false
     }
   }
 
-  #report({ order: { reportIn, specVersion }, error }: Fetch): void {
+  #report({ command: { reportIn, specVersion }, error }: Fetch): void {
     if (error !== undefined) for (const taskId of reportIn) this.#options.report(taskId, { specVersion, error })
   }
 }

@@ -3,8 +3,8 @@
 
 import { dataMounts } from '../api/data-mounts.ts'
 import type { Task } from '../api/objects.ts'
+import type { FoundVolume } from '../api/volumes/commands.ts'
 import { labelledToStay } from '../api/volumes/labels.ts'
-import type { FoundVolume } from '../api/volumes/orders.ts'
 import { compareText } from '../lib/compare-text.ts'
 
 export interface OwnData {

@@ -107,7 +107,7 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options
-    setMaxListeners(0, this.signal) // each order about volumes adds a listener
+    setMaxListeners(0, this.signal) // each command about volumes adds a listener
     this.#ended = new Promise((resolve) => {
       this.#end = resolve
     })

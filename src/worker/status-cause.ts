@@ -6,7 +6,7 @@ import type { Task, TaskStatus } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import { isTerminal, type TaskState } from '../api/spec.ts'
 import { SecretMask } from '../lib/secret-mask.ts'
-import type { ObservedContainer, TaskOrder } from './executor.ts'
+import type { ObservedContainer, ResolvedTask } from './executor.ts'
 
 /** The engine keeps this much of a check's output, and may cut it inside a secret. */
 const ENGINE_OUTPUT_BYTES = 4096
@@ -48,9 +48,9 @@ export function unhealthyCause({ status, container, secrets }: CauseView): TaskC
 }
 
 /** The values that a task's output must not reveal; undefined if one is unknown, as after a restart of the worker. */
-export function secretsOf(task: Task, order: TaskOrder | undefined): readonly string[] | undefined {
+export function secretsOf(task: Task, resolved: ResolvedTask | undefined): readonly string[] | undefined {
   if (!task.spec.ContainerSpec?.Secrets?.length) return []
-  const specs = order && [...order.secrets.values()].map(({ spec }) => spec)
+  const specs = resolved && [...resolved.secrets.values()].map(({ spec }) => spec)
   if (!specs || specs.some(({ Data }) => Data === undefined)) return undefined
   return specs.flatMap(({ Data = '', Templating }) => {
     const text = Buffer.from(Data, 'base64').toString()

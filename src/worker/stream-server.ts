@@ -1,4 +1,4 @@
-// Serves the node streams that managers request: logs, probes, tunnels to this node's API, and orders.
+// Serves the node streams that managers request: logs, probes, tunnels to this node's API, and commands.
 
 import type { Duplex } from 'node:stream'
 import type { ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
@@ -9,10 +9,10 @@ import type { Log } from '../lib/log.ts'
 import { dialManager, type ManagerRoute } from './dial-manager.ts'
 import type { Executor } from './executor.ts'
 import { serveStream, serveTunnel, spliced } from './node-stream.ts'
-import { type OrderParts, serveOrder } from './serve-order.ts'
+import { type CommandParts, serveCommand } from './serve-command.ts'
 import { type StreamSourceOptions, streamSource } from './stream-source.ts'
 
-export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'>, OrderParts {
+export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'>, CommandParts {
   readonly executor: StreamSourceOptions['executor'] & Pick<Executor, 'fetchImage'>
   readonly dialer: Dialer
   readonly localApi: (() => Promise<Duplex>) | undefined
@@ -48,7 +48,7 @@ export class StreamServer {
       if (request.kind === 'tunnel' && localApi && !full) {
         await serveTunnel(connection, streamId, async (tunnel) => spliced(tunnel, await localApi(), signal))
       } else if (request.kind === 'volume' && volumes && !full) {
-        await serveTunnel(connection, streamId, (tunnel) => serveOrder(this.#options, request.order, tunnel, signal))
+        await serveTunnel(connection, streamId, (tunnel) => serveCommand(this.#options, request.order, tunnel, signal))
       } else await serveStream(connection, streamId, source, signal)
     } finally {
       this.#streams -= weight

@@ -17,7 +17,13 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
-import { type ContainerWatcher, type Executor, type ObservedContainer, type TaskOrder, taskFailed } from './executor.ts'
+import {
+  type ContainerWatcher,
+  type Executor,
+  type ObservedContainer,
+  type ResolvedTask,
+  taskFailed,
+} from './executor.ts'
 import type { Contact, LeaderContact } from './leader-contact.ts'
 import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
 import { PortWatch } from './port-watch.ts'
@@ -33,7 +39,7 @@ export interface TaskManagerOptions {
   readonly random: Random
   readonly log: Log
   /** returns undefined while an object that the task needs has not arrived */
-  readonly order: (task: Task) => TaskOrder | undefined
+  readonly resolve: (task: Task) => ResolvedTask | undefined
   /** Called when a task's status has changed. @param unhealthy the container is being stopped because its health check failed */
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
   /** undefined: the node has no data plane, and tasks stop without draining */
@@ -472,7 +478,7 @@ export class TaskManager implements ContainerWatcher {
       container: entry.container,
       // The stored tasks may be older than the cluster's, and a task that has run and is forgotten must not run again.
       dependencies:
-        waits && (!this.#confirmed || this.#options.order(entry.task!) === undefined) ? 'missing' : 'present',
+        waits && (!this.#confirmed || this.#options.resolve(entry.task!) === undefined) ? 'missing' : 'present',
       unhealthy: entry.unhealthy,
       drain: this.#options.dataPlane && hasEndpoint(entry) && !entry.drained ? 'due' : 'none',
       contact: this.#contact(entry)?.kind,
@@ -515,7 +521,7 @@ export class TaskManager implements ContainerWatcher {
       status,
       unhealthy,
       container: typeof container === 'object' ? container : undefined,
-      secrets: () => task && secretsOf(task, this.#options.order(task)),
+      secrets: () => task && secretsOf(task, this.#options.resolve(task)),
     }
   }
 
@@ -581,13 +587,13 @@ export class TaskManager implements ContainerWatcher {
   }
 
   async #effect(entry: Entry, step: Effect, signal: AbortSignal): Promise<ObservedContainer | 'absent' | 'unchanged'> {
-    const { executor, order, volumes } = this.#options
+    const { executor, resolve, volumes } = this.#options
     switch (step.kind) {
       case 'prepare': {
         for (const volume of entry.task?.requiredVolumes ?? []) {
           if (volumes && !(await volumes.has(volume))) throw taskFailed(volumeGone(volume.name).message)
         }
-        const complete = entry.task && order(entry.task)
+        const complete = entry.task && resolve(entry.task)
         return complete ? executor.prepare(complete, signal) : 'absent'
       }
       case 'start': {

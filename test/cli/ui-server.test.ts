@@ -247,11 +247,11 @@ t.test('a page that stops reading stops the daemon, and a closed page ends its r
 
 soakTest('streams and messages have limits', async (t) => {
   const { address, upgrade, token } = await serve(t)
-  const order = { kind: 'get', path: 'swarmd/overview?follow=1' }
+  const request = { kind: 'get', path: 'swarmd/overview?follow=1' }
   const large = await openStream(address, 'x'.repeat(LIMITS.pageMessageBytes))
   t.equal((await once(large.socket, 'close'))[0], 1009)
   const full = await serve(t)
-  for (let count = 0; count < LIMITS.pageStreams; count++) await openStream(full.address, order)
+  for (let count = 0; count < LIMITS.pageStreams; count++) await openStream(full.address, request)
   t.equal((await full.upgrade(full.token)).status, 429)
   t.equal((await upgrade(token)).status, 101)
 })
@@ -273,7 +273,7 @@ t.test('a wrong order is refused with its cause', async (t) => {
     [action({ kind: 'plan', stack: 'shop', file: 'x'.repeat(LIMITS.textFileBytes + 1), prune: false }), /invalid file/],
     [{ kind: 'terminal', taskId: 'x', size: { rows: 0, columns: 80 } }, /invalid rows/],
   ]
-  for (const [order, error] of cases) t.match(await streamResult(address, order), { exitCode: 1, error })
+  for (const [request, error] of cases) t.match(await streamResult(address, request), { exitCode: 1, error })
 })
 
 t.test(

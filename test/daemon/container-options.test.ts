@@ -11,7 +11,7 @@ import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { ask } from '../support/api-client.ts'
 import { aService, aTask } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
-import { makeOrder, makeTask } from '../worker/task-factory.ts'
+import { makeResolvedTask, makeTask } from '../worker/task-factory.ts'
 
 interface Example {
   readonly value: string
@@ -194,7 +194,7 @@ t.test('options from labels are added to those of the spec', async (t) => {
     },
   }
   const spec = { Image: 'x', ReadOnly: true, Privileges: { NoNewPrivileges: true } }
-  t.match(containerBody(makeOrder(task), { spec, files: [], dockerSocket: undefined }), {
+  t.match(containerBody(makeResolvedTask(task), { spec, files: [], dockerSocket: undefined }), {
     Domainname: 'd',
     HostConfig: {
       ReadonlyRootfs: true,

@@ -155,9 +155,9 @@ function reach(
 ): readonly string[] {
   const task = aTask('task', 'service', { spec: TaskTemplate, serviceName: Name, serviceLabels: Labels })
   const node = { id: 'node', hostname: 'node', platform: {} }
-  const order = { task, node, networks: new Map(), secrets: new Map(), configs: new Map(), registryAuth: '' }
-  const spec = expandContainerSpec(order, TaskTemplate.ContainerSpec ?? {})
-  const { Mounts = [], ...host } = containerBody(order, { spec, files: [], dockerSocket: undefined }).HostConfig as {
+  const resolved = { task, node, networks: new Map(), secrets: new Map(), configs: new Map(), registryAuth: '' }
+  const spec = expandContainerSpec(resolved, TaskTemplate.ContainerSpec ?? {})
+  const { Mounts = [], ...host } = containerBody(resolved, { spec, files: [], dockerSocket: undefined }).HostConfig as {
     Mounts?: unknown[]
   }
   const named = [

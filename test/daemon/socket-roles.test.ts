@@ -58,13 +58,13 @@ t.test('case 39: a spec whose tasks would stay admins against its intent is refu
 
 t.test('case 39: every spelling of the socket is replaced in a task with a role', async (t) => {
   const paths = ['//var/run/docker.sock', '/run/./docker.sock', '/var/run/docker.sock/', '/run/swarmd/swarmd.sock']
-  const order = { task: aTask('a', 's', { serviceLabels: VIEWER }) } as Parameters<typeof containerBody>[0]
+  const resolved = { task: aTask('a', 's', { serviceLabels: VIEWER }) } as Parameters<typeof containerBody>[0]
   const options = {
     spec: { Image: 'x', Mounts: paths.map(bind) },
     files: [],
     dockerSocket: { path: '/own', isShared: false },
   }
-  t.has(containerBody(order, options), { HostConfig: { Mounts: paths.map(() => ({ Source: '/own' })) } })
+  t.has(containerBody(resolved, options), { HostConfig: { Mounts: paths.map(() => ({ Source: '/own' })) } })
 })
 
 t.test('case 39: the socket has the rights that the labels give now, and none without them', async (t) => {

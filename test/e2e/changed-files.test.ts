@@ -4,7 +4,7 @@
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import type { Changes } from '../../src/api/volumes/orders.ts'
+import type { Changes } from '../../src/api/volumes/commands.ts'
 import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { duplexPair } from '../../src/lib/duplex-pair.ts'
 import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
@@ -80,13 +80,13 @@ class Pair {
           },
         )
       })
-    const order = {
+    const command = {
       kind: 'receive',
       volume: { id: 'v', name: 'v', stamp: 's' },
       keep: this.#generation,
       isLive,
     } as const
-    await this.#copies.receive(order, { bytes: near, changesSince, onProgress: () => {} }, signal)
+    await this.#copies.receive(command, { bytes: near, changesSince, onProgress: () => {} }, signal)
     await sent
   }
 

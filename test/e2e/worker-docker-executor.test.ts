@@ -28,7 +28,7 @@ import {
   type Fixture,
   type Workbench,
 } from '../worker/executor-conformance.ts'
-import { makeConfig, makeOrder, makeSecret, makeTask } from '../worker/task-factory.ts'
+import { makeConfig, makeResolvedTask, makeSecret, makeTask } from '../worker/task-factory.ts'
 import { BOX_IMAGE, WorkerEngine } from './worker-engine.ts'
 
 const NODE_ID = 'node1'
@@ -105,8 +105,8 @@ function taskOf(spec: ContainerSpec, over: Partial<TaskSpec> = {}, facts: Partia
   return { ...makeTask({ id: random.id(), nodeId: NODE_ID, spec: { ContainerSpec: spec, ...over } }), ...facts }
 }
 
-async function runToEnd(task: Task, given: Parameters<typeof makeOrder>[1] = {}): Promise<string> {
-  const container = await executor.start(await executor.prepare(makeOrder(task, given), never))
+async function runToEnd(task: Task, given: Parameters<typeof makeResolvedTask>[1] = {}): Promise<string> {
+  const container = await executor.start(await executor.prepare(makeResolvedTask(task, given), never))
   const chunks: Buffer[] = []
   const all = { follow: true, tail: undefined, since: '', until: '', stdout: true, stderr: true }
   for await (const chunk of executor.logs(container, all, never)) chunks.push(Buffer.from(chunk))
@@ -160,8 +160,10 @@ t.test(
     }
     const Secrets = [{ SecretID: 'key', SecretName: 'key', File: { Name: 'env:KEY' } }]
     const spec = shell(STEADY, { Secrets, Env: ['KEY=plain'], Mounts: [{ Type: 'volume', Target: '/data' }] })
-    const order = makeOrder(taskOf(spec, {}, { serviceLabels }), { secrets: [makeSecret('key', 'hunter2\n')] })
-    const created = await executor.prepare(order, never)
+    const resolved = makeResolvedTask(taskOf(spec, {}, { serviceLabels }), {
+      secrets: [makeSecret('key', 'hunter2\n')],
+    })
+    const created = await executor.prepare(resolved, never)
     await executor.runHooks(created, 'pre_start', never)
     const running = await executor.start(created)
     const inside = (script: string) => engine.docker('exec', running.containerId, 'sh', '-c', script)
@@ -232,7 +234,7 @@ t.test('a container has all options of its service', async (t) => {
   const server = createServer().listen(join(engine.dir, 'swarmd.sock'))
   t.teardown(() => server.close())
   await once(server, 'listening')
-  const container = await executor.prepare(makeOrder(task), never)
+  const container = await executor.prepare(makeResolvedTask(task), never)
   const all = await inspected(container)
   t.match(all, {
     Name: `/web.1.${task.id}`,
@@ -323,7 +325,7 @@ t.test('secrets and configs are files in memory with the requested owner and mod
     ],
   }
   const directory = join(engine.execRoot, 'task-files', task.id)
-  const container = await executor.prepare(makeOrder(task, given), never)
+  const container = await executor.prepare(makeResolvedTask(task, given), never)
   t.equal(readFileSync(join(directory, '0'), 'utf8'), 'hush\n')
   t.equal(statSync(directory).mode & 0o777, 0o700)
   await executor.remove(container, never)
@@ -367,7 +369,7 @@ t.test('a host-mode port without a number gets a free one, which is reported', a
       },
     },
   )
-  const container = await executor.start(await executor.prepare(makeOrder(task), never))
+  const container = await executor.start(await executor.prepare(makeResolvedTask(task), never))
   const ports = [...container.ports].sort((a, b) => a.TargetPort! - b.TargetPort!)
   t.match(ports, [
     { Protocol: 'udp', TargetPort: 53, PublishedPort: 5353, PublishMode: 'host' },
@@ -376,7 +378,7 @@ t.test('a host-mode port without a number gets a free one, which is reported', a
   t.equal(ports.length, 2, 'ingress ports are not the container engine’s')
   t.ok(ports[1]!.PublishedPort! > 1024)
   const clash = taskOf(shell(STEADY), {}, { endpoint: task.endpoint })
-  const refused = await executor.prepare(makeOrder(clash), never)
+  const refused = await executor.prepare(makeResolvedTask(clash), never)
   t.match(await failure(executor.start(refused)), /^starting container failed: .*port is already allocated/)
   await executor.remove(container, never)
   await executor.remove(refused, never)
@@ -387,20 +389,20 @@ soakTest(
   async (t) => {
     for (const name of ['host', 'none', 'bridge']) {
       const container = await executor.prepare(
-        makeOrder(taskOf(shell(STEADY), { Networks: [{ Target: name }] })),
+        makeResolvedTask(taskOf(shell(STEADY), { Networks: [{ Target: name }] })),
         never,
       )
       t.match(await inspected(container), { HostConfig: { NetworkMode: name } })
       await executor.remove(container, never)
     }
-    const container = await executor.prepare(makeOrder(taskOf(shell(STEADY))), never)
+    const container = await executor.prepare(makeResolvedTask(taskOf(shell(STEADY))), never)
     t.match(await inspected(container), { HostConfig: { NetworkMode: 'default' } })
     await executor.remove(container, never)
   },
 )
 
 t.test('an option that the engine does not support, or an invalid spec, fails the task with the reason', async (t) => {
-  const message = (spec: ContainerSpec) => failure(executor.prepare(makeOrder(taskOf(spec)), never))
+  const message = (spec: ContainerSpec) => failure(executor.prepare(makeResolvedTask(taskOf(spec)), never))
   t.equal(
     await message(
       shell(STEADY, {
@@ -430,7 +432,7 @@ t.test('an option that the engine does not support, or an invalid spec, fails th
     {},
     { attachments: [{ networkId: 'n', addresses: ['10.0.1.2/24'], aliases: [] }] },
   )
-  t.match(await failure(executor.prepare(makeOrder(onOverlay), never)), /this node has no data plane/)
+  t.match(await failure(executor.prepare(makeResolvedTask(onOverlay), never)), /this node has no data plane/)
 })
 
 soakTest('a container whose creation was interrupted is created again, or removed if nobody needs it', async (t) => {
@@ -443,7 +445,7 @@ soakTest('a container whose creation was interrupted is created again, or remove
   const leave = async () =>
     (await engine.docker('create', '--name', `web.1.${task.id}`, ...labels, BOX_IMAGE, 'true')).trim()
   const left = await leave()
-  const made = await executor.prepare(makeOrder(task), never)
+  const made = await executor.prepare(makeResolvedTask(task), never)
   t.not(made.containerId, left)
   t.equal((await executor.start(made)).state, 'running')
   await executor.remove(made, never)
@@ -487,7 +489,7 @@ soakTest('containers of another node on the same engine are ignored', async (t) 
     clock,
     log: silentLog,
   })
-  const container = await executor.prepare(makeOrder(bench.task('steady')), never)
+  const container = await executor.prepare(makeResolvedTask(bench.task('steady')), never)
   const abort = new AbortController()
   let listed: readonly ObservedContainer[] | undefined
   const onList = (containers: readonly ObservedContainer[]) => {
@@ -527,7 +529,7 @@ soakTest(
       () => containers.whileStill(['copied'], 60_000, join(engine.dir, 'paused'), async () => {}),
     ]) {
       const task = taskOf(shell(STEADY, { Mounts: [{ Type: 'volume', Source: 'copied', Target: '/data' }] }))
-      const container = await executor.start(await executor.prepare(makeOrder(task), never))
+      const container = await executor.start(await executor.prepare(makeResolvedTask(task), never))
       await t.rejects(step() as Promise<unknown>, { code: 'WRITERS_CHANGED' })
       await executor.remove(container, never)
     }
@@ -548,7 +550,7 @@ soakTest('an aborted copy hook ends although the engine hangs', async (t) => {
   }
   const client = new HangingClient(engine.socket)
   const task = taskOf(shell(STEADY, { Mounts: [{ Type: 'volume', Source: 'copied', Target: '/data' }] }))
-  const container = await executor.start(await executor.prepare(makeOrder(task), never))
+  const container = await executor.start(await executor.prepare(makeResolvedTask(task), never))
   t.teardown(async () => {
     await engine.signal('SIGCONT')
     await executor.remove(container, never)

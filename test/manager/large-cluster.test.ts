@@ -50,23 +50,26 @@ t.test(
   },
 )
 
-t.test('assignments follow the welcome later only if the worker allows it, and no order overtakes them', async (t) => {
-  const { cluster } = await started()
-  await cluster.stopLeading()
-  cluster.lead()
-  /** What the manager has sent when it has handled `hello` and a heartbeat, and then has given an order. */
-  const sent = async (nodeId: string, mayWait: boolean): Promise<readonly string[]> => {
-    const kinds: string[] = []
-    const connection = cluster.direct(nodeId, ({ kind }) => kinds.push(kind))
-    connection.say({ ...cluster.hello(nodeId), ...RESUMING, mayWait })
-    connection.say({ kind: 'heartbeat', sequence: 1 })
-    cluster.dispatcher.requestStream(nodeId, 'stream', { kind: 'tunnel' }, { nodeId: 'm', address: 'm:2377' })
-    await cluster.clock.advance(10)
-    return kinds
-  }
-  t.same(await sent('n1', true), ['welcome', 'cluster', 'heartbeat-ack', 'assignments', 'open-stream'])
-  t.same(await sent('n2', false), ['welcome', 'cluster', 'assignments', 'heartbeat-ack', 'open-stream'])
-})
+t.test(
+  'assignments follow the welcome later only if the worker allows it, and no command overtakes them',
+  async (t) => {
+    const { cluster } = await started()
+    await cluster.stopLeading()
+    cluster.lead()
+    /** What the manager has sent when it has handled `hello` and a heartbeat, and then has given a command. */
+    const sent = async (nodeId: string, mayWait: boolean): Promise<readonly string[]> => {
+      const kinds: string[] = []
+      const connection = cluster.direct(nodeId, ({ kind }) => kinds.push(kind))
+      connection.say({ ...cluster.hello(nodeId), ...RESUMING, mayWait })
+      connection.say({ kind: 'heartbeat', sequence: 1 })
+      cluster.dispatcher.requestStream(nodeId, 'stream', { kind: 'tunnel' }, { nodeId: 'm', address: 'm:2377' })
+      await cluster.clock.advance(10)
+      return kinds
+    }
+    t.same(await sent('n1', true), ['welcome', 'cluster', 'heartbeat-ack', 'assignments', 'open-stream'])
+    t.same(await sent('n2', false), ['welcome', 'cluster', 'assignments', 'heartbeat-ack', 'open-stream'])
+  },
+)
 
 t.test('a quiet heartbeat gets no answer, and keeps the pause that the last answer has allowed', async (t) => {
   const { cluster, workers } = await started()

@@ -48,7 +48,7 @@ async function setUpdate(world: Dispatched, State: UpdateState): Promise<void> {
   await world.clock.advance(200)
 }
 
-const ordersOf = (worker: FakeWorker) => worker.heardOf('next-images').map(({ images }) => images)
+const commandsOf = (worker: FakeWorker) => worker.heardOf('next-images').map(({ images }) => images)
 
 function sendersTo(world: Dispatched, taskId: string, more = {}): readonly string[] {
   const { nodeId } = world.store.get('task', taskId)!
@@ -65,12 +65,12 @@ t.test('nodes with outdated tasks fetch the new image while the update runs, wit
   const old = await world.session('w3', LEVELS.safeUpdates - 1)
   await create(world, service('web', NEW), running('a', 'web', 'w1'), running('b', 'web', 'w1'))
   await create(world, running('c', 'web', 'w2', NEW), running('d', 'web', 'w3'))
-  t.same(ordersOf(outdated), [])
+  t.same(commandsOf(outdated), [])
   const { index } = world.store
   await setUpdate(world, 'updating')
   t.equal(world.store.index, index + 1)
   const { specVersion } = world.store.get('service', 'web')!
-  const order = {
+  const command = {
     serviceId: 'web',
     image: NEW,
     registryAuth: LOGIN,
@@ -81,11 +81,11 @@ t.test('nodes with outdated tasks fetch the new image while the update runs, wit
   }
   await setUpdate(world, 'paused')
   await setUpdate(world, 'rollback_started')
-  t.same(ordersOf(outdated), [[order], [], [order]])
-  t.same([ordersOf(updated), ordersOf(old)], [[], []])
+  t.same(commandsOf(outdated), [[command], [], [command]])
+  t.same([commandsOf(updated), commandsOf(old)], [[], []])
   const again = await world.session('w1', LEVELS.safeUpdates)
   await setUpdate(world, 'rollback_completed')
-  t.same(ordersOf(again), [[order], []], 'a new session gets the orders again')
+  t.same(commandsOf(again), [[command], []], 'a new session gets the orders again')
   await world.stopLeading()
 })
 
@@ -116,7 +116,7 @@ t.test('the result is asked for only while a successor cannot be prepared', asyn
   }
   t.same(states, ['fetching', { failed: 'manifest unknown' }, 'present'])
   t.same(
-    ordersOf(worker).map(([order]) => order?.reportIn),
+    commandsOf(worker).map(([command]) => command?.reportIn),
     [[], ['a'], []],
   )
   await world.stopLeading()

@@ -13,7 +13,7 @@ import type { ControlContext } from '../../src/manager/control/context.ts'
 import {
   beginRebalance,
   planRebalance,
-  rebalanceOrder,
+  rebalanceOptions,
   rebalancePlanJson,
   rebalanceStatus,
   stopRebalance,
@@ -40,15 +40,15 @@ function contextOf(cluster: SmallCluster): ControlContext {
 /** Like `POST /swarmd/rebalance`. */
 async function rebalance(cluster: SmallCluster, request: RebalanceRequestJson = {}): Promise<RebalancePlanJson> {
   const { store } = cluster
-  const order = rebalanceOrder(store, request)
+  const options = rebalanceOptions(store, request)
   const map = new ClusterMap()
   for (const _ of map.build(store)) void _
   const planned: ServiceMoves[] = []
-  for (const one of planRebalance(store, map, order, cluster.clock.wallMs())) if (one) planned.push(one)
+  for (const one of planRebalance(store, map, options, cluster.clock.wallMs())) if (one) planned.push(one)
   const begun = request.DryRun
     ? []
-    : await cluster.clock.wait(beginRebalance(contextOf(cluster), order, planned), 5_000, 'the beginning')
-  return rebalancePlanJson(store, planned, order, begun)
+    : await cluster.clock.wait(beginRebalance(contextOf(cluster), options, planned), 5_000, 'the beginning')
+  return rebalancePlanJson(store, planned, options, begun)
 }
 
 const runOf = (cluster: SmallCluster, id = 'web'): Rebalance | undefined => cluster.service(id).rebalance

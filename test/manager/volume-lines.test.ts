@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import type { FoundCopies, FoundVolume } from '../../src/api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
 import {
   captured,
@@ -13,7 +14,6 @@ import {
   isSetBack,
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
-import type { FoundCopies, FoundVolume } from '../../src/api/volumes/orders.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
 import { isRedundant } from '../../src/manager/control/volumes/volume-upkeep.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'

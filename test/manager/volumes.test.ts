@@ -6,7 +6,7 @@ import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { Links } from '../../src/manager/links/links.ts'
-import { NodeOrders } from '../../src/manager/links/node-orders.ts'
+import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { KeyedLoop, type Subscribe } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
@@ -202,12 +202,12 @@ t.test('a copy that meets a starting or stopping task begins again five times be
     const c = await start(spec([COPIED]))
     await report(c, 'n1', {})
     let attempts = 0
-    const orders = new NodeOrders(async (_nodeId, { kind }) => {
+    const commands = new NodeCommands(async (_nodeId, { kind }) => {
       if (kind !== 'link') attempts++
       throw new CodedError(code, 'refused')
     }, c.clock)
     const subscribe: Subscribe = (listener) => c.store.subscribe(listener)
-    const options = { view: c.store, subscribe, proposer: c.log, orders, clock: c.clock, random, log: silentLog }
+    const options = { view: c.store, subscribe, proposer: c.log, commands, clock: c.clock, random, log: silentLog }
     const keeper = new VolumeKeeper({ ...options, links: new Links(options), surveyor: new Surveyor(options) })
     const loop = new KeyedLoop({ ...options, controller: keeper, budget: new TurnBudget(c.clock) })
     const leadership = new AbortController()

@@ -17,7 +17,7 @@ import { createSecret, removeUnused } from '../../src/manager/control/secrets-co
 import {
   beginRebalance,
   planRebalance,
-  rebalanceOrder,
+  rebalanceOptions,
   stopRebalance,
 } from '../../src/manager/control/services/rebalance.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
@@ -71,14 +71,14 @@ export function nodeUpdate({ id, description }: Node, change: Partial<Node['spec
   return { text: `node update ${description.Hostname} ${JSON.stringify(change)}`, scope: { kind: 'node' }, perform }
 }
 
-export function rebalancing(what: string, request: Parameters<typeof rebalanceOrder>[1]): Operation {
+export function rebalancing(what: string, request: Parameters<typeof rebalanceOptions>[1]): Operation {
   const perform = async (context: OperatorContext) => {
     const { view } = context
     const map = new ClusterMap()
     for (const _ of map.build(view)) void _
-    const order = rebalanceOrder(view, request)
-    const planned = [...planRebalance(view, map, order, context.clock.wallMs())].filter((one) => one !== undefined)
-    await beginRebalance(context, order, planned)
+    const options = rebalanceOptions(view, request)
+    const planned = [...planRebalance(view, map, options, context.clock.wallMs())].filter((one) => one !== undefined)
+    await beginRebalance(context, options, planned)
   }
   return { text: `rebalance ${what}`, scope: { kind: 'other' }, perform }
 }

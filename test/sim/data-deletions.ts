@@ -1,13 +1,13 @@
 // Rule 5: nothing deletes the last disk that has some write, unless the operator has removed that volume. The checker compares the disks of
-// all machines with those of its last look, so it does not matter which order has deleted one.
+// all machines with those of its last look, so it does not matter which command has deleted one.
 
 import type { SimMachine } from './cluster-machine.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import { allDisks, type Contents, contains, isSameLine, type PlacedDisk } from './data-contents.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
-/** An order to delete may be on its way for this long after the disk with the descendant was lost. */
-const ORDER_TAKES_MS = 30_000
+/** A command to delete may be on its way for this long after the disk with the descendant was lost. */
+const COMMAND_TAKES_MS = 30_000
 
 /** What `volume rm` may delete. */
 export interface Removal {
@@ -62,7 +62,7 @@ export class Deletions {
   }
 
   #isExcused({ kind, name, writes }: PlacedDisk): boolean {
-    const sinceMs = this.#cluster.clock.nowMs() - ORDER_TAKES_MS
+    const sinceMs = this.#cluster.clock.nowMs() - COMMAND_TAKES_MS
     if (this.#erased.some((erased) => erased.atMs > sinceMs && contains(erased.writes, writes))) return true
     return [...this.#removals].some(({ contents, copiesOf }) => {
       if (kind !== 'copy' || copiesOf === undefined) return contents.some((one) => contains(one, writes))

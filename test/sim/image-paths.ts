@@ -1,20 +1,20 @@
-// The ways of an image between two nodes in `images` runs: production's links and orders, on simulated sockets. An archive is a text.
+// The ways of an image between two nodes in `images` runs: production's links and commands, on simulated sockets. An archive is a text.
 
 import { setMaxListeners } from 'node:events'
 import { text } from 'node:stream/consumers'
 import type { StreamFrame } from '../../src/api/dispatcher.ts'
-import type { NodeOrder } from '../../src/api/node-order.ts'
+import type { NodeCommand } from '../../src/api/node-command.ts'
 import { Tunnel } from '../../src/api/tunnel.ts'
 import { sleep } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { unlessAborted } from '../../src/lib/scope.ts'
 import { Links } from '../../src/manager/links/links.ts'
-import { NodeOrders } from '../../src/manager/links/node-orders.ts'
+import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { passImage } from '../../src/manager/links/pass-image.ts'
 import { LinkGate } from '../../src/worker/links/link-gate.ts'
 import { NodeLinks } from '../../src/worker/links/node-links.ts'
-import { type NodeImages, type OrderParts, serveOrder } from '../../src/worker/serve-order.ts'
+import { type CommandParts, type NodeImages, serveCommand } from '../../src/worker/serve-command.ts'
 import type { Dispatched } from '../manager/support/dispatched.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
 import { LINK_FAULTS, type LinkFault, SimulatedSockets } from './simulated-sockets.ts'
@@ -39,9 +39,9 @@ export interface ImagePathsOptions {
 
 export class ImagePaths {
   readonly #options: ImagePathsOptions
-  readonly #nodes = new Map<string, { readonly sockets: SimulatedSockets; readonly parts: OrderParts }>()
+  readonly #nodes = new Map<string, { readonly sockets: SimulatedSockets; readonly parts: CommandParts }>()
   readonly #sessions = new Map<string, AbortController>()
-  readonly #orders: NodeOrders
+  readonly #commands: NodeCommands
   /** a node of the cluster that learns each ticket */
   readonly #intruder: LinkGate
   #links: Links
@@ -51,13 +51,13 @@ export class ImagePaths {
     const { clock, network } = world
     const socketsOf = (host: string) => new SimulatedSockets({ ...options, host, network, clock })
     const identityOf = (nodeId: string) => ({ nodeId, clusterId: '', role: 'worker' }) as const
-    const images: NodeImages = async (order, bytes, signal) => {
-      if (order.kind !== 'send-image')
+    const images: NodeImages = async (command, bytes, signal) => {
+      if (command.kind !== 'send-image')
         return [await unlessAborted(text(bytes.iterator({ destroyOnReturn: false })), signal)]
-      bytes.write(order.name.slice(0, 4))
+      bytes.write(command.name.slice(0, 4))
       await sleep(clock, random.below(800), signal)
       signal.throwIfAborted()
-      return void bytes.write(order.name.slice(4))
+      return void bytes.write(command.name.slice(4))
     }
     this.#options = options
     for (const id of nodeIds) {
@@ -68,7 +68,7 @@ export class ImagePaths {
       })
     }
     this.#intruder = new LinkGate(socketsOf(INTRUDER).of(INTRUDER, identityOf(INTRUDER)), clock)
-    this.#orders = new NodeOrders(async (nodeId, order) => this.#give(nodeId, order), clock)
+    this.#commands = new NodeCommands(async (nodeId, command) => this.#give(nodeId, command), clock)
     this.#links = this.#newLinks()
   }
 
@@ -111,7 +111,7 @@ export class ImagePaths {
       return [image]
     }
     const late = this.#options.world.clock.setTimer(PASS_MS, () => this.#fail('convergence', `${image} is stuck`))
-    const route = { nodeIds, orders: this.#orders, links: this.#links, signal: AbortSignal.any([signal]) }
+    const route = { nodeIds, commands: this.#commands, links: this.#links, signal: AbortSignal.any([signal]) }
     const [loaded] = await passImage(route, image, PLAN, relay).finally(() => late.cancel())
     if (loaded !== image) this.#fail('an image arrives whole or not at all', `${loaded} in place of ${image}`)
     this.#options.mark(isRelayed ? 'links: a detour' : 'links: direct')
@@ -120,10 +120,10 @@ export class ImagePaths {
 
   #newLinks(): Links {
     const { world, random } = this.#options
-    return new Links({ view: world.store, orders: this.#orders, clock: world.clock, random, log: silentLog })
+    return new Links({ view: world.store, commands: this.#commands, clock: world.clock, random, log: silentLog })
   }
 
-  #give(nodeId: string, order: NodeOrder): Tunnel {
+  #give(nodeId: string, command: NodeCommand): Tunnel {
     const { clock, network } = this.#options.world
     const session = this.#sessions.get(nodeId) ?? new AbortController()
     this.#sessions.set(nodeId, session)
@@ -135,12 +135,14 @@ export class ImagePaths {
     })
     const near: Tunnel = new Tunnel(towards(() => far))
     const far: Tunnel = new Tunnel(towards(() => near))
-    void serveOrder(this.#nodes.get(nodeId)!.parts, order, far, session.signal)
-    if (order.kind === 'link') {
-      this.#intruder.dial({ ...order, peerId: nodeId }, `${nodeId}:${order.port}`, new AbortController().signal).then(
-        () => this.#fail('a link joins the nodes that the leader has named', `${nodeId} has let another one in`),
-        () => {},
-      )
+    void serveCommand(this.#nodes.get(nodeId)!.parts, command, far, session.signal)
+    if (command.kind === 'link') {
+      this.#intruder
+        .dial({ ...command, peerId: nodeId }, `${nodeId}:${command.port}`, new AbortController().signal)
+        .then(
+          () => this.#fail('a link joins the nodes that the leader has named', `${nodeId} has let another one in`),
+          () => {},
+        )
     }
     return near
   }

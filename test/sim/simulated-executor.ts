@@ -11,8 +11,8 @@ import {
   type Executor,
   type MissingImage,
   type ObservedContainer,
+  type ResolvedTask,
   stepAborted,
-  type TaskOrder,
   taskFailed,
 } from '../../src/worker/executor.ts'
 import { aTask } from '../support/objects.ts'
@@ -56,9 +56,9 @@ export class SimulatedExecutor implements Executor {
     }
   }
 
-  async prepare(order: TaskOrder, signal: AbortSignal): Promise<ObservedContainer> {
+  async prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer> {
     this.#check()
-    const { task } = order
+    const { task } = resolved
     const behaviour = this.#engine.behaviourOf(task)
     const missing = await this.#pull(task.spec.ContainerSpec?.Image ?? '', behaviour, signal)
     if (missing) throw taskFailed(missing.problem)

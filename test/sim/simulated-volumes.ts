@@ -4,6 +4,7 @@
 import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { Labels } from '../../src/api/spec.ts'
+import type { Command, Inventory } from '../../src/api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
 import {
   captured,
@@ -17,7 +18,6 @@ import {
   type Lineage,
   reusableGenerations,
 } from '../../src/api/volumes/lineage.ts'
-import type { Inventory, Order } from '../../src/api/volumes/orders.ts'
 import { type RequiredVolume, stampsMatch } from '../../src/api/volumes/record.ts'
 import { type Clock, formatTime, sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
@@ -146,7 +146,7 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const name of writtenBy(task)) this.#update(name, (lineage) => granted(lineage, task, this.#now()))
   }
 
-  async list({ history = '' }: Order<'list'>): Promise<Inventory> {
+  async list({ history = '' }: Command<'list'>): Promise<Inventory> {
     if (!this.#engine.up) throw engineDown()
     const volumes = [...this.volumes].map(([name, { stamp, labels, writes }]) => {
       const lineage = this.#update(name, (own) =>
@@ -164,12 +164,12 @@ export class SimulatedVolumes implements NodeVolumes {
     return { volumes, copies, problem: '', rsync: '3.2.7', hasReflinks: false, freeBytes: 1 }
   }
 
-  async hook({ name }: Order<'hook'>): Promise<void> {
+  async hook({ name }: Command<'hook'>): Promise<void> {
     for (const task of this.writersOf(name)) this.#write(task)
   }
 
   async hold(
-    { volumes, maxPauseMs, holders = [], history = '' }: Order<'hold'>,
+    { volumes, maxPauseMs, holders = [], history = '' }: Command<'hold'>,
     whileHeld: () => Promise<unknown>,
   ): Promise<number> {
     const names = volumes.map(({ name }) => name)
@@ -197,7 +197,7 @@ export class SimulatedVolumes implements NodeVolumes {
     return 1
   }
 
-  async send({ volume }: Order<'send'>, { bytes, onChanges }: Receiver, signal: AbortSignal): Promise<void> {
+  async send({ volume }: Command<'send'>, { bytes, onChanges }: Receiver, signal: AbortSignal): Promise<void> {
     const lineage = [...this.#holds].flat().includes(volume.name) ? this.#captured.get(volume.name) : undefined
     const onRead = this.#readers.get(volume.name)?.begin(volume.id)
     onChanges({ paths: undefined, untilMs: this.#clock.wallMs(), lineage })
@@ -215,7 +215,7 @@ export class SimulatedVolumes implements NodeVolumes {
     bytes.write(read)
   }
 
-  async receive({ volume, keep }: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+  async receive({ volume, keep }: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
     const copies = this.#copies.get(volume.id) ?? new Map<number | 'incoming', Copy>()
     const lineages = new Map([...this.#whole(volume.id)].map(([generation, { lineage }]) => [generation, lineage]))
     const reusable = this.isOld ? [...lineages.keys()].filter((key) => key < keep) : reusableGenerations(lineages, keep)
@@ -234,29 +234,29 @@ export class SimulatedVolumes implements NodeVolumes {
     })
   }
 
-  async seal({ id, generation }: Order<'seal'>): Promise<void> {
+  async seal({ id, generation }: Command<'seal'>): Promise<void> {
     if (this.#whole(id).has(generation)) throw new CodedError('VOLUME_FAILED', 'the directory exists')
     this.#copies.get(id)?.set(generation, this.#take(id, 'incoming'))
   }
 
-  async install(order: Order<'install'>): Promise<Lineage | undefined> {
+  async install(command: Command<'install'>): Promise<Lineage | undefined> {
     const {
       volume: { id, name, stamp },
       generation,
       labels,
       keepAs,
-    } = order
+    } = command
     this.#requireUnwritten(name)
     if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
     const copy = this.#take(id, generation)
-    const lineage = this.isOld ? undefined : lineageAfter(order, copy.lineage, this.#now())
+    const lineage = this.isOld ? undefined : lineageAfter(command, copy.lineage, this.#now())
     this.#vacate(name, keepAs)
     this.volumes.set(name, { stamp, labels, writes: copy.writes, lineage, stillWrites: copy.writes.length })
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
     return lineage
   }
 
-  async choose({ volume, name, keepAs, replaces, history }: Order<'choose'>): Promise<void> {
+  async choose({ volume, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
     if (this.isOld) throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order')
     if (!(await this.has(volume))) throw volumeGone(volume.name)
     const [stored, branch] = [this.volumes.get(volume.name)!, this.#random.id()]
@@ -271,18 +271,18 @@ export class SimulatedVolumes implements NodeVolumes {
     this.volumes.set(name, { stamp, labels, writes: stored.writes, lineage, stillWrites: stored.writes.length })
   }
 
-  async rename({ volume, keepAs }: Order<'rename'>): Promise<void> {
+  async rename({ volume, keepAs }: Command<'rename'>): Promise<void> {
     if (await this.has(volume)) this.#vacate(volume.name, keepAs)
   }
 
-  async remove({ name }: Order<'remove'>): Promise<void> {
+  async remove({ name }: Command<'remove'>): Promise<void> {
     this.#requireUnwritten(name)
     if ([...this.running.values()].flatMap(dataMounts).some((mount) => mount.name === name))
       throw new CodedError('CONFLICT', `a container reads ${name}`)
     this.volumes.delete(name)
   }
 
-  async drop({ id, coveredBy }: Order<'drop'>): Promise<void> {
+  async drop({ id, coveredBy }: Command<'drop'>): Promise<void> {
     for (const [generation, { lineage }] of this.#whole(id))
       if (covers(coveredBy, lineage)) this.#copies.get(id)?.delete(generation)
     if (this.#whole(id).size === 0) this.#copies.delete(id)

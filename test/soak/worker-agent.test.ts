@@ -18,7 +18,7 @@ import { LevelWorkerStorage } from '../../src/worker/level-worker-storage.ts'
 import { BOX_IMAGE, WorkerEngine } from '../e2e/worker-engine.ts'
 import { SimulatedNetwork } from '../sim/network.ts'
 import { FakeManager } from '../worker/fake-manager.ts'
-import { makeOrder, makeSecret, makeTask } from '../worker/task-factory.ts'
+import { makeResolvedTask, makeSecret, makeTask } from '../worker/task-factory.ts'
 
 const clock = new SystemClock()
 const random = new SystemRandom()
@@ -159,12 +159,14 @@ t.test('the directory of secrets is mounted in memory if it would be on disk, an
   t.teardown(() => rmSync(root, { recursive: true, force: true }))
   const files = new TaskFiles(root)
   const spec = { Image: 'x', Secrets: [{ SecretID: 's1', File: { Name: 'pw' } }] }
-  const order = makeOrder(makeTask({ id: 'a', spec: { ContainerSpec: spec } }), { secrets: [makeSecret('s1', 'hush')] })
-  const [mount] = await files.write(order, spec, HOST_ROOT)
+  const resolved = makeResolvedTask(makeTask({ id: 'a', spec: { ContainerSpec: spec } }), {
+    secrets: [makeSecret('s1', 'hush')],
+  })
+  const [mount] = await files.write(resolved, spec, HOST_ROOT)
   t.equal(mount?.target, '/run/secrets/pw')
   t.equal((await statfs(join(root, 'task-files'))).type, 0x01021994, 'tmpfs')
   const again = new TaskFiles(root)
-  await again.write({ ...order, task: makeTask({ id: 'b' }) }, spec, HOST_ROOT)
+  await again.write({ ...resolved, task: makeTask({ id: 'b' }) }, spec, HOST_ROOT)
   t.strictSame(readdirSync(join(root, 'task-files')).sort(), ['a', 'b'], 'the next process finds the same mount')
   await again.sweep((taskId) => taskId === 'b')
   t.strictSame(readdirSync(join(root, 'task-files')), ['b'])

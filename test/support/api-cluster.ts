@@ -24,7 +24,7 @@ import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
 import type { ExternalSigner } from '../../src/manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../src/manager/control/volumes/volume-upkeep.ts'
 import { Links } from '../../src/manager/links/links.ts'
-import { NodeOrders } from '../../src/manager/links/node-orders.ts'
+import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { ReleaseController } from '../../src/manager/releases/release-controller.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
@@ -97,18 +97,18 @@ export class ApiCluster implements ClusterAccess {
     return this.current
   }
 
-  /** The loops do not run, and no node takes orders. */
+  /** The loops do not run, and no node takes commands. */
   volumeLoops(): VolumeLoops {
     if (this.current.kind !== 'manager') throw new CodedError('NOT_LEADER', 'this manager is not the leader')
     const clock = new SystemClock()
-    const orders = new NodeOrders(
+    const commands = new NodeCommands(
       () => Promise.reject(new CodedError('NODE_UNREACHABLE', 'there is no other node')),
       clock,
     )
-    const options = { ...this.current, orders, clock, random: this.random, log: silentLog }
+    const options = { ...this.current, commands, clock, random: this.random, log: silentLog }
     const surveyor = new Surveyor(options)
     const links = new Links(options)
-    return { orders, links, surveyor, keeper: new VolumeKeeper({ ...options, links, surveyor }) }
+    return { commands, links, surveyor, keeper: new VolumeKeeper({ ...options, links, surveyor }) }
   }
 
   nodeVolumes(): never {

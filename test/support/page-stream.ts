@@ -14,8 +14,8 @@ export interface PageStream {
   until(pattern: RegExp): Promise<string>
 }
 
-/** @param order is sent as JSON */
-export async function openStream(address: string, order: unknown): Promise<PageStream> {
+/** @param request is sent as JSON */
+export async function openStream(address: string, request: unknown): Promise<PageStream> {
   const socket = new WebSocket(new URL(SOCKET.path, address), [SOCKET.protocol, address.split('/')[3] ?? ''])
   const headers = {}
   let output = ''
@@ -27,7 +27,7 @@ export async function openStream(address: string, order: unknown): Promise<PageS
     else end = message
   })
   await once(socket, 'open')
-  socket.send(JSON.stringify(order))
+  socket.send(JSON.stringify(request))
   const ended = once(socket, 'close').then(() => ({ ...end, output }))
   const until = async (pattern: RegExp): Promise<string> => {
     while (!pattern.test(output)) {
@@ -40,6 +40,6 @@ export async function openStream(address: string, order: unknown): Promise<PageS
   return { socket, ended, headers, until }
 }
 
-export async function streamResult(address: string, order: unknown): PageStream['ended'] {
-  return await (await openStream(address, order)).ended
+export async function streamResult(address: string, request: unknown): PageStream['ended'] {
+  return await (await openStream(address, request)).ended
 }

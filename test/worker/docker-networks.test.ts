@@ -18,7 +18,7 @@ import { LocalNetworks } from '../../src/worker/docker/local-networks.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import { containerNetworks, hostsFile, withSiblings } from '../../src/worker/docker/task-networks.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
-import { META, makeOrder, makeTask } from './task-factory.ts'
+import { META, makeResolvedTask, makeTask } from './task-factory.ts'
 
 const FACTS = {
   driver: 'swarmctl',
@@ -57,7 +57,7 @@ interface Wishes {
   readonly spec?: ContainerSpec
 }
 
-function orderOf(names: readonly string[], { ports, predefined, spec }: Wishes = {}) {
+function resolvedOf(names: readonly string[], { ports, predefined, spec }: Wishes = {}) {
   const Networks = [...names.filter((name) => name !== 'ingress'), ...(predefined ? [predefined] : [])]
   const task = {
     ...makeTask({
@@ -67,10 +67,10 @@ function orderOf(names: readonly string[], { ports, predefined, spec }: Wishes =
     }),
     attachments: names.flatMap((name) => AT[name] ?? []),
   }
-  return { ...makeOrder(task), networks: NETWORKS }
+  return { ...makeResolvedTask(task), networks: NETWORKS }
 }
 
-const plan = (names: readonly string[], wishes?: Wishes) => containerNetworks(orderOf(names, wishes), FACTS)
+const plan = (names: readonly string[], wishes?: Wishes) => containerNetworks(resolvedOf(names, wishes), FACTS)
 const IFNAME = 'com.docker.network.endpoint.ifname'
 const HOST_PORT: PortConfig = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }
 
@@ -142,11 +142,11 @@ t.test('a task on internal networks only has no default route, and the gateway i
 })
 
 t.test('a host-mode port is bound on those of its addresses that this node has', async (t) => {
-  const order = orderOf(['front'], { ports: [HOST_PORT] })
+  const resolved = resolvedOf(['front'], { ports: [HOST_PORT] })
   const bound = (addresses: string) => {
     const serviceLabels = { 'io.swarmctl.publish.8080/tcp': addresses }
     const body = containerBody(
-      { ...order, task: { ...order.task, serviceLabels } },
+      { ...resolved, task: { ...resolved.task, serviceLabels } },
       {
         spec: { Image: 'x' },
         files: [],
@@ -195,8 +195,8 @@ t.test(
   'host-mode ports of a task whose gateway is on the ingress network are passed to the driver there',
   async (t) => {
     const ports = [{ protocol: 'tcp', published: 8080, target: 80 }] as const
-    const order = orderOf(['ingress', 'front'], { ports: [HOST_PORT] })
-    const given = containerNetworks(order, FACTS, ports)
+    const resolved = resolvedOf(['ingress', 'front'], { ports: [HOST_PORT] })
+    const given = containerNetworks(resolved, FACTS, ports)
     t.strictSame(
       given?.endpoints.map(([name, { DriverOpts }]) => [name, DriverOpts]),
       [
@@ -204,7 +204,7 @@ t.test(
         ['ingress', { [IFNAME]: 'ethgw0', 'io.swarmctl.ports': 'tcp/8080/80' }],
       ],
     )
-    const body = containerBody(order, {
+    const body = containerBody(resolved, {
       spec: { Image: 'x' },
       files: [],
       dockerSocket: undefined,
@@ -254,16 +254,16 @@ t.test("the engine's own networks and cluster networks exclude each other as in 
 })
 
 t.test('a task waits for a network that this node has not received yet', async (t) => {
-  t.throws(() => containerNetworks({ ...orderOf(['front']), networks: new Map() }, FACTS), {
+  t.throws(() => containerNetworks({ ...resolvedOf(['front']), networks: new Map() }, FACTS), {
     code: 'NETWORK_NOT_ASSIGNED',
     retryable: true,
   })
 })
 
 t.test('a container whose networks are connected one by one has a label with their number', async (t) => {
-  const order = orderOf(['front'])
+  const resolved = resolvedOf(['front'])
   const body = (endpoints: object) =>
-    containerBody(order, {
+    containerBody(resolved, {
       spec: { Image: 'x' },
       files: [],
       dockerSocket: undefined,
@@ -276,7 +276,7 @@ t.test('a container whose networks are connected one by one has a label with the
 })
 
 t.test("the engine's resolver forwards to the data plane, and keeps the task's other settings", async (t) => {
-  const { HostConfig } = containerBody(orderOf(['front']), {
+  const { HostConfig } = containerBody(resolvedOf(['front']), {
     spec: { Image: 'x', DNSConfig: { Nameservers: ['9.9.9.9'], Options: ['ndots:3'] } },
     files: [],
     dockerSocket: undefined,
@@ -286,10 +286,10 @@ t.test("the engine's resolver forwards to the data plane, and keeps the task's o
 })
 
 t.test("a task's options of a network reach the driver, except for swarmd's own", async (t) => {
-  const order = orderOf(['front'])
+  const resolved = resolvedOf(['front'])
   const DriverOpts = { [IFNAME]: 'lan', 'io.swarmctl.ports': 'tcp/22/22' }
-  const task = { ...order.task, spec: { ...order.task.spec, Networks: [{ Target: 'front', DriverOpts }] } }
-  t.strictSame(containerNetworks({ ...order, task }, FACTS)?.endpoints[0]?.[1].DriverOpts, { [IFNAME]: 'lan' })
+  const task = { ...resolved.task, spec: { ...resolved.task.spec, Networks: [{ Target: 'front', DriverOpts }] } }
+  t.strictSame(containerNetworks({ ...resolved, task }, FACTS)?.endpoints[0]?.[1].DriverOpts, { [IFNAME]: 'lan' })
   t.equal(plan(['ingress'])?.endpoints[0]?.[1].DriverOpts, undefined, 'the only link of a task is eth0')
 })
 

@@ -8,7 +8,7 @@ import { checkFeatures } from '../../src/worker/docker/engine-features.ts'
 import { splitReference } from '../../src/worker/docker/image-puller.ts'
 import { Limiter } from '../../src/worker/docker/limiter.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
-import { makeOrder, makeTask } from './task-factory.ts'
+import { makeResolvedTask, makeTask } from './task-factory.ts'
 
 t.test('an image reference without a tag means latest, and a digest takes precedence over a tag', async (t) => {
   const digest = `sha256:${'a'.repeat(64)}`
@@ -30,7 +30,7 @@ t.test("a bind of the engine's socket gets swarmd's, and survives restarts if th
   const asked = { Type: 'bind' as const, Source: '/var/run/docker.sock', Target: '/sock', ReadOnly: true }
   const mountOf = (dockerSocket: SocketSource | undefined) => {
     const spec = { Image: 'x', Mounts: [asked] }
-    const body = containerBody(makeOrder(makeTask({ id: 'a' })), { spec, files: [], dockerSocket })
+    const body = containerBody(makeResolvedTask(makeTask({ id: 'a' })), { spec, files: [], dockerSocket })
     return (body.HostConfig as { Mounts: unknown[] }).Mounts
   }
   t.strictSame(mountOf(undefined), [asked], 'the cluster wants the engine itself')
@@ -43,7 +43,7 @@ t.test("a bind of the engine's socket gets swarmd's, and survives restarts if th
 t.test('command and args become entrypoint and command as in Swarm', async (t) => {
   const body = (spec: object) => {
     const task = makeTask({ id: 'a' })
-    return containerBody(makeOrder(task), { spec: { Image: 'x', ...spec }, files: [], dockerSocket: undefined })
+    return containerBody(makeResolvedTask(task), { spec: { Image: 'x', ...spec }, files: [], dockerSocket: undefined })
   }
   t.match(body({ Command: ['a'], Args: ['b'] }), { Entrypoint: ['a'], Cmd: ['b'] })
   t.match(body({ Args: ['b'] }), { Entrypoint: undefined, Cmd: ['b'] })
@@ -87,7 +87,7 @@ t.test('assigned generic resources and the cluster’s log driver reach the cont
       { DiscreteResourceSpec: { Kind: 'ssd', Value: 3 } },
     ],
   }
-  t.match(containerBody(makeOrder(task), { spec: { Image: 'x' }, files: [], dockerSocket: undefined }), {
+  t.match(containerBody(makeResolvedTask(task), { spec: { Image: 'x' }, files: [], dockerSocket: undefined }), {
     Env: ['DOCKER_RESOURCE_GPU=g1,g2', 'DOCKER_RESOURCE_SSD=3'],
     HostConfig: { LogConfig: { Type: 'local', Config: {} } },
   })
@@ -96,7 +96,10 @@ t.test('assigned generic resources and the cluster’s log driver reach the cont
 t.test('a log has a limit, and keeps the driver and the limit that the user or the engine has chosen', async (t) => {
   const logOf = (over: Partial<Task>, defaultLogDriver: string, engineLogOptions = {}): unknown => {
     const options = { spec: { Image: 'x' }, files: [], dockerSocket: undefined, defaultLogDriver, engineLogOptions }
-    const { HostConfig } = containerBody(makeOrder({ ...makeTask({ id: 'a' }), httpRole: 'proxy', ...over }), options)
+    const { HostConfig } = containerBody(
+      makeResolvedTask({ ...makeTask({ id: 'a' }), httpRole: 'proxy', ...over }),
+      options,
+    )
     return (HostConfig as { LogConfig?: unknown }).LogConfig
   }
   t.same(logOf({}, 'json-file'), { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '3' } })
@@ -202,7 +205,7 @@ t.test('all options of a mount reach the engine', async (t) => {
     { Type: 'volume', Source: 'v', Target: '/c', VolumeOptions: { NoCopy: true, Subpath: 'x' } },
     { Type: 'tmpfs', Target: '/d', TmpfsOptions: { SizeBytes: 5, Mode: 511, Options: [['noexec']] } },
   ] as const
-  const body = containerBody(makeOrder(makeTask({ id: 'a' })), {
+  const body = containerBody(makeResolvedTask(makeTask({ id: 'a' })), {
     spec: { Image: 'x', Mounts },
     files: [],
     dockerSocket: undefined,

@@ -5,7 +5,7 @@ import t from 'tap'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { engineSecurity } from '../../src/worker/docker/engine-security.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
-import { makeOrder, makeSecret, makeTask } from './task-factory.ts'
+import { makeResolvedTask, makeSecret, makeTask } from './task-factory.ts'
 
 t.test('the engine’s security options decide which owner and label files need', (t) => {
   const of = (options: readonly string[], DockerRootDir: string) =>
@@ -22,20 +22,22 @@ t.test('a secret belongs to the user in the service’s spec, with the container
   const root = mkdtempSync('/dev/shm/swarmctl-files-')
   t.teardown(() => rmSync(root, { recursive: true, force: true }))
   const spec = { Image: 'x', Secrets: [{ SecretID: 's1', File: { Name: 'pw', UID: '1000', GID: '7', Mode: 0o400 } }] }
-  const order = makeOrder(makeTask({ id: 'a', spec: { ContainerSpec: spec } }), { secrets: [makeSecret('s1', 'hush')] })
-  const [mount] = await new TaskFiles(root).write(order, spec, { rootUid: 100_000, rootGid: 200_000 })
+  const resolved = makeResolvedTask(makeTask({ id: 'a', spec: { ContainerSpec: spec } }), {
+    secrets: [makeSecret('s1', 'hush')],
+  })
+  const [mount] = await new TaskFiles(root).write(resolved, spec, { rootUid: 100_000, rootGid: 200_000 })
   const { uid, gid, mode } = statSync(mount?.source ?? '')
   t.same([uid, gid, mode & 0o777], [101_000, 200_007, 0o400])
 })
 
 t.test('with SELinux the engine labels the files for their own container only', (t) => {
-  const order = makeOrder(makeTask({ id: 'a' }))
+  const resolved = makeResolvedTask(makeTask({ id: 'a' }))
   const files = [
     { source: '/run/a', target: '/run/secrets/pw' },
     { source: '/run/b', target: '/odd:name' },
   ]
   const host = (needsLabels: boolean) =>
-    containerBody(order, { spec: { Image: 'x' }, files, needsLabels, dockerSocket: undefined }).HostConfig as {
+    containerBody(resolved, { spec: { Image: 'x' }, files, needsLabels, dockerSocket: undefined }).HostConfig as {
       readonly Binds?: readonly string[]
       readonly Mounts: readonly { readonly Target: string }[]
     }
@@ -51,9 +53,9 @@ t.test('with SELinux the engine labels the files for their own container only', 
 })
 
 t.test('a host name that Linux does not accept is refused with the reason', (t) => {
-  const order = makeOrder(makeTask({ id: 'a' }))
+  const resolved = makeResolvedTask(makeTask({ id: 'a' }))
   const body = (Hostname: string) =>
-    containerBody(order, { spec: { Image: 'x', Hostname }, files: [], dockerSocket: undefined })
+    containerBody(resolved, { spec: { Image: 'x', Hostname }, files: [], dockerSocket: undefined })
   t.equal(body('x'.repeat(64)).Hostname, 'x'.repeat(64))
   t.throws(() => body('x'.repeat(65)), {
     code: 'TASK_FAILED',

@@ -10,7 +10,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Executor, ObservedContainer } from '../../src/worker/executor.ts'
 import { TaskManager } from '../../src/worker/task-manager.ts'
-import { makeOrder } from './task-factory.ts'
+import { makeResolvedTask } from './task-factory.ts'
 
 /** Tasks that behave the same on every executor. */
 export type Fixture =
@@ -85,7 +85,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
   const { executor } = bench
   const never = new AbortController().signal
 
-  const prepare = (task: Task, signal = never) => executor.prepare(makeOrder(task), signal)
+  const prepare = (task: Task, signal = never) => executor.prepare(makeResolvedTask(task), signal)
   const started = async (fixture: Fixture) => {
     const task = bench.task(fixture)
     const created = await bench.wait(prepare(task), 'prepare')
@@ -281,7 +281,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
       clock: bench.clock,
       random: new SeededRandom(1),
       log: silentLog,
-      order: (task) => makeOrder(task),
+      resolve: (task) => makeResolvedTask(task),
       onStatus: (task, status) => reports.set(task.id, [...(reports.get(task.id) ?? []), status]),
     })
     manager.confirm()

@@ -10,7 +10,7 @@ import { VirtualClock } from '../sim/virtual-clock.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
 
-function order(image: string, reportIn: readonly string[] = []): NextImage {
+function command(image: string, reportIn: readonly string[] = []): NextImage {
   return { serviceId: image, image, registryAuth: '', policy: 'always', specVersion: 7, taskId: 'old', reportIn }
 }
 
@@ -36,22 +36,22 @@ function bench() {
 
 t.test('two images are fetched at a time, each once, and only while they are ordered', async (t) => {
   const { clock, fetches, reports, prefetcher, begun } = bench()
-  prefetcher.set(['a', 'b', 'c', 'd'].map((image) => order(image)))
+  prefetcher.set(['a', 'b', 'c', 'd'].map((image) => command(image)))
   await clock.advance(1)
   t.same(begun(), ['a', 'b'])
   fetches[0]!.end()
-  prefetcher.set([order('a'), order('d')])
+  prefetcher.set([command('a'), command('d')])
   await clock.advance(600_000)
   t.same(begun(), ['a', 'b', 'd'])
   t.ok(fetches[1]!.signal.aborted)
   t.same(reports, [])
-  prefetcher.set([order('a', ['old'])])
+  prefetcher.set([command('a', ['old'])])
   t.same(reports, ['old 7 '], 'a result that the leader asks for later')
 })
 
 t.test('a fetch is repeated after an outage, but not after a refusal', async (t) => {
   const { clock, fetches, reports, prefetcher, begun } = bench()
-  prefetcher.set([order('down', ['t1']), order('typo', ['t2'])])
+  prefetcher.set([command('down', ['t1']), command('typo', ['t2'])])
   await clock.advance(1)
   fetches[0]!.end({ kind: 'missing', problem: 'connection refused', isRefused: false })
   fetches[1]!.end({ kind: 'missing', problem: 'manifest unknown', isRefused: true })
@@ -71,7 +71,7 @@ t.test("a worker reports the result in the old task's status, and spares the ima
   await until(() => m1.state('old') === 'running', 'the old task')
   const last = () => m1.heardOf('status').at(-1)!.updates[0]!.status
   const before = last()
-  m1.send({ kind: 'next-images', images: [order('app:2', ['old'])] })
+  m1.send({ kind: 'next-images', images: [command('app:2', ['old'])] })
   await until(() => last() !== before, 'the report')
   t.match(last(), { state: 'running', nextImage: { specVersion: 7, error: '' } })
   t.ok(last().timestamp > before.timestamp, 'managers take only a later status')

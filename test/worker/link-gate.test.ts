@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
-import type { LinkOrder } from '../../src/api/links/orders.ts'
+import type { LinkCommand } from '../../src/api/links/commands.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { tlsPeerSockets } from '../../src/lib/peer-sockets.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
@@ -31,13 +31,13 @@ async function freePort(): Promise<number> {
 
 t.test('a node accepts the named node with its ticket once, and listens only meanwhile', async (t) => {
   const [hostId, guestId, port] = [random.id(), random.id(), await freePort()]
-  const order: LinkOrder = { kind: 'link', ticket: random.id(), peerId: guestId, port }
+  const command: LinkCommand = { kind: 'link', ticket: random.id(), peerId: guestId, port }
   const accepted: LinkStream[] = []
   const expecting = new AbortController()
   t.teardown(() => expecting.abort())
-  await worker(hostId).expect(order, (stream) => accepted.push(stream), expecting.signal)
-  const dial = (gate: LinkGate, given: Partial<LinkOrder> = {}): Promise<LinkStream> =>
-    gate.dial({ ...order, peerId: hostId, ...given }, `127.0.0.1:${port}`, new AbortController().signal)
+  await worker(hostId).expect(command, (stream) => accepted.push(stream), expecting.signal)
+  const dial = (gate: LinkGate, given: Partial<LinkCommand> = {}): Promise<LinkStream> =>
+    gate.dial({ ...command, peerId: hostId, ...given }, `127.0.0.1:${port}`, new AbortController().signal)
   const guest = worker(guestId)
   const foreign = new TestAuthority(cluster.clusterId).credentials({
     role: 'worker',

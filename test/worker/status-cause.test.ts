@@ -6,7 +6,7 @@ import type { TaskState } from '../../src/api/spec.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from '../../src/worker/status-cause.ts'
-import { makeOrder, makeSecret, makeTask } from './task-factory.ts'
+import { makeResolvedTask, makeSecret, makeTask } from './task-factory.ts'
 
 const outOfMemory = { LimitBytes: 1024 }
 const failedCheck = { ExitCode: 1, Output: 'down' }
@@ -71,7 +71,7 @@ t.test("a check's output is bounded and has no part of a secret", async (t) => {
 t.test("a task's secrets are known only with all their values", async (t) => {
   const task = makeTask({ id: 't', spec: { ContainerSpec: { Secrets: [{ SecretID: 's' }] } } })
   const secret = makeSecret('s', 'first{{.Task.Slot}}second')
-  const of = (spec: typeof secret.spec) => secretsOf(task, makeOrder(task, { secrets: [{ ...secret, spec }] }))
+  const of = (spec: typeof secret.spec) => secretsOf(task, makeResolvedTask(task, { secrets: [{ ...secret, spec }] }))
   t.strictSame(secretsOf(makeTask({ id: 't' }), undefined), [])
   t.equal(secretsOf(task, undefined), undefined)
   t.equal(of({ Name: 'key', Driver: { Name: 'vault' } }), undefined)

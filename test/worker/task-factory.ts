@@ -1,8 +1,8 @@
-// Creates tasks and orders for tests of the worker.
+// Creates tasks and resolved tasks for tests of the worker.
 
 import type { Config, Secret, Task } from '../../src/api/objects.ts'
 import type { PortConfig, TaskSpec } from '../../src/api/spec.ts'
-import type { TaskOrder } from '../../src/worker/executor.ts'
+import type { ResolvedTask } from '../../src/worker/executor.ts'
 
 export const META = { version: 1, createdAt: '2026-01-01T00:00:00Z', updatedAt: '2026-01-01T00:00:00Z' }
 
@@ -39,10 +39,10 @@ export function makeTask(facts: TaskFacts): Task {
   }
 }
 
-export function makeOrder(
+export function makeResolvedTask(
   task: Task,
   given: { readonly secrets?: readonly Secret[]; readonly configs?: readonly Config[] } = {},
-): TaskOrder {
+): ResolvedTask {
   return {
     task,
     node: { id: task.nodeId, hostname: 'host1', platform: { Architecture: 'x86_64', OS: 'linux' } },

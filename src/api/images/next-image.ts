@@ -15,7 +15,7 @@ export interface WantedImage {
   readonly policy: PullPolicy
 }
 
-/** The leader's order to fetch an image. */
+/** The leader's command to fetch an image. */
 export interface NextImage extends WantedImage {
   readonly specVersion: number
   /** the task that is to be replaced, by which the node can ask for the image from another node */
@@ -24,8 +24,8 @@ export interface NextImage extends WantedImage {
   readonly reportIn: readonly string[]
 }
 
-/** Answers when the node has the image. The new node of a volume gets this order before the volume's tasks stop. */
-export interface FetchOrder {
+/** Answers when the node has the image. The new node of a volume gets this command before the volume's tasks stop. */
+export interface FetchCommand {
   readonly kind: 'fetch-image'
   readonly image: NextImage
 }
@@ -52,7 +52,7 @@ export function nextImageOf({ spec, status, desiredState }: Task, service: Servi
   return image === spec.ContainerSpec?.Image ? undefined : image
 }
 
-/** The order for the image of the task's successor, which has the service's spec. */
+/** The command for the image of the task's successor, which has the service's spec. */
 export function successorImage({ id, specVersion, spec, registryAuth }: Service, task: Task): NextImage {
   const image = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
   const wanted = { serviceId: id, image, registryAuth: paddedLogin(registryAuth), policy: pullPolicy(spec.Labels) }

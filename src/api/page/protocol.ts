@@ -9,7 +9,7 @@ import type { PageAction } from './actions.ts'
 export const SOCKET = { path: '/socket', protocol: 'swarmctl-page' } as const
 
 /** The page's first message on a WebSocket. */
-export type StreamOrder =
+export type PageRequest =
   /** the body of a GET request of the API */
   | { readonly kind: 'get'; readonly path: string }
   /** the output of the action's command; closing the socket ends only the wait, as Ctrl-C would */

@@ -1,7 +1,7 @@
-// Serves one WebSocket of the page: reads its order, sends the data, and says how the stream has ended.
+// Serves one WebSocket of the page: reads its request, sends the data, and says how the stream has ended.
 
 import type { WebSocket } from 'ws'
-import type { StreamOrder } from '../../api/page/protocol.ts'
+import type { PageRequest } from '../../api/page/protocol.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
@@ -9,8 +9,8 @@ import { CliError } from '../line/cli-error.ts'
 import type { ActionRunner } from './action-runner.ts'
 import type { Connection } from './connection.ts'
 import { readablePath } from './guards.ts'
+import { parsePageRequest } from './page-request.ts'
 import { PageSocket } from './page-socket.ts'
-import { parseOrder } from './stream-order.ts'
 import { runTerminal } from './terminal.ts'
 
 export interface StreamSources {
@@ -29,7 +29,7 @@ export async function serveStream(opened: WebSocket, sources: StreamSources): Pr
   const socket = new PageSocket(opened)
   try {
     const message = await socket.receive()
-    if (message !== undefined) socket.end({ exitCode: await serve(parseOrder(message), socket, sources) })
+    if (message !== undefined) socket.end({ exitCode: await serve(parsePageRequest(message), socket, sources) })
   } catch (error) {
     socket.end({ exitCode: 1, error: problemText(error) })
   }
@@ -44,14 +44,14 @@ export function problemText(error: unknown): string {
 }
 
 /** @returns the exit code */
-function serve(order: StreamOrder, socket: PageSocket, sources: StreamSources): Promise<number> {
-  switch (order.kind) {
+function serve(request: PageRequest, socket: PageSocket, sources: StreamSources): Promise<number> {
+  switch (request.kind) {
     case 'get':
-      return relay(order.path, socket, sources)
+      return relay(request.path, socket, sources)
     case 'act':
-      return sources.actions.run(order.act, socket)
+      return sources.actions.run(request.act, socket)
     case 'terminal':
-      return sources.connection.use((client) => runTerminal(order, socket, client, sources.clock))
+      return sources.connection.use((client) => runTerminal(request, socket, client, sources.clock))
   }
 }
 

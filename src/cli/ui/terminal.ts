@@ -1,15 +1,15 @@
 // A shell in a task, for the page's terminal.
 
 import type { Duplex } from 'node:stream'
-import type { StreamOrder, TerminalSize } from '../../api/page/protocol.ts'
+import type { PageRequest, TerminalSize } from '../../api/page/protocol.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { CliError } from '../line/cli-error.ts'
+import { parseSize } from './page-request.ts'
 import type { PageSocket } from './page-socket.ts'
-import { parseSize } from './stream-order.ts'
 
-type TerminalOrder = Extract<StreamOrder, { readonly kind: 'terminal' }>
+type TerminalRequest = Extract<PageRequest, { readonly kind: 'terminal' }>
 
 /** An engine lets a shell run on when its connection closes. So the shell first prints its process id, for the hang-up. */
 const SHELL = 'echo $$; command -v bash >/dev/null && exec bash; exec sh'
@@ -20,13 +20,13 @@ const EXIT_RETRY_MS = 50
 
 /** @returns the shell's exit code */
 export async function runTerminal(
-  order: TerminalOrder,
+  request: TerminalRequest,
   socket: PageSocket,
   client: ApiClient,
   clock: Clock,
 ): Promise<number> {
   const attached = { AttachStdin: true, AttachStdout: true, AttachStderr: true, Tty: true }
-  const exec = await createExec(client, order.taskId, SHELL, { ...attached, Env: ['TERM=xterm-256color'] })
+  const exec = await createExec(client, request.taskId, SHELL, { ...attached, Env: ['TERM=xterm-256color'] })
   const body = { Detach: false, Tty: true }
   const shell = await client.hijack('POST', `${exec}/start`, { headers: CLUSTER_VIEW, body, lasts: 'endless' })
   const output: AsyncIterableIterator<Buffer> = shell[Symbol.asyncIterator]()
@@ -46,16 +46,16 @@ export async function runTerminal(
   else socket.closed.addEventListener('abort', giveUp, { signal: late.signal })
   try {
     const { pid, rest } = await greeting(output)
-    await resize(order.size)
+    await resize(request.size)
     await socket.send(rest)
     try {
       await Promise.race([sendOutput(output, socket), sendInput(socket, shell, resize)])
       if (!socket.closed.aborted) return await exitCodeOf(client, exec, clock)
     } catch (error) {
-      await hangUp(client, order.taskId, pid, exec, late.signal).catch(() => {})
+      await hangUp(client, request.taskId, pid, exec, late.signal).catch(() => {})
       throw error
     }
-    await hangUp(client, order.taskId, pid, exec, late.signal)
+    await hangUp(client, request.taskId, pid, exec, late.signal)
     return 1
   } finally {
     late.abort()

@@ -1,4 +1,4 @@
-// Tells each node which images to fetch for the updates under way. The orders follow from the store, and are never written to it.
+// Tells each node which images to fetch for the updates under way. The commands follow from the store, and are never written to it.
 
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
@@ -28,7 +28,7 @@ const GATHER_MS = 50
 
 export class NextImageDispatch {
   readonly #options: NextImageDispatchOptions
-  /** the last orders of each worker that understands them */
+  /** the last commands of each worker that understands them */
   readonly #sent = new WeakMap<Session, readonly NextImage[]>()
   readonly #dirtyNodes = new Set<string>()
   #timer: Timer | undefined
@@ -37,7 +37,7 @@ export class NextImageDispatch {
     this.#options = options
   }
 
-  /** A worker begins each session without orders. */
+  /** A worker begins each session without commands. */
   begins(session: Session, featureLevel: number): void {
     if (featureLevel < LEVELS.safeUpdates) return
     this.#sent.set(session, [])
@@ -88,17 +88,17 @@ export class NextImageDispatch {
 /** Those for which an update waits come first. */
 function nextImagesOf(view: StoreView, nodeId: string): readonly NextImage[] {
   const node = view.get('node', nodeId)
-  const orders = new Map<string, NextImage>()
+  const commands = new Map<string, NextImage>()
   for (const task of view.tasksOfNode(nodeId)) {
     const service = view.get('service', task.serviceId)
     if (!service || nextImageOf(task, service) === undefined) continue
     const isAwaited = hasUnpreparedSuccessor(view, task) && nextImageOn(task, service, node) !== 'present'
     // Such a node gets no new task.
     if (!isAwaited && (node?.spec.Availability ?? 'active') !== 'active') continue
-    const order = orders.get(service.id) ?? successorImage(service, task)
-    orders.set(service.id, isAwaited ? { ...order, reportIn: [...order.reportIn, task.id] } : order)
+    const command = commands.get(service.id) ?? successorImage(service, task)
+    commands.set(service.id, isAwaited ? { ...command, reportIn: [...command.reportIn, task.id] } : command)
   }
-  return [...orders.values()]
+  return [...commands.values()]
     .sort((one, other) => other.reportIn.length - one.reportIn.length)
     .slice(0, LIMITS.nextImages)
 }
@@ -112,7 +112,7 @@ function hasUnpreparedSuccessor(view: StoreView, { id, serviceId, slot }: Task):
     .some((task) => task.origin?.predecessorId === id && isToRun(task.desiredState) && isBlocked(task))
 }
 
-/** Changes when the orders for a service change. The updater writes its progress much more often. */
+/** Changes when the commands for a service change. The updater writes its progress much more often. */
 function updateKey(service: StoreObject | undefined): string {
   return service?.kind === 'service' && isBeingUpdated(service) ? `${service.specVersion} ${service.registryAuth}` : ''
 }

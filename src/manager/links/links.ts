@@ -1,7 +1,7 @@
 // Chooses the way of a transfer's bytes: a link between its two nodes, or else a detour through the leader.
 
 import { isIPv6 } from 'node:net'
-import { type Flow, LINK_BROKEN } from '../../api/links/orders.ts'
+import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
 import type { Node } from '../../api/objects.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { settingValue } from '../../api/settings/setting.ts'
@@ -11,7 +11,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope } from '../../lib/scope.ts'
 import type { StoreView } from '../store/types.ts'
-import { MAX_MESSAGE_LENGTH, type NodeOrders, type OpenOrder } from './node-orders.ts'
+import { MAX_MESSAGE_LENGTH, type NodeCommands, type OpenCommand } from './node-commands.ts'
 
 /** A failure that has cost time is not risked again for this long. */
 const AVOID_MS = 600_000
@@ -19,14 +19,14 @@ const MAX_DETOURS = 1_000
 /** The way through the leader would fail too. */
 const NODE_FAILURES: ReadonlySet<string> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
 
-/** `link` is for the orders that use the link. `detour` says why there is none. */
+/** `link` is for the commands that use the link. `detour` says why there is none. */
 export type Way =
   | { readonly link: string; readonly detour?: undefined }
   | { readonly link?: undefined; readonly detour: string }
 
 export interface LinksOptions {
   readonly view: StoreView
-  readonly orders: NodeOrders
+  readonly commands: NodeCommands
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -93,14 +93,16 @@ export class Links {
   }
 
   #linked<T>([one, other]: Pair, port: number, signal: AbortSignal, work: Work<T>): Promise<T> {
-    const { orders, random } = this.#options
+    const { commands, random } = this.#options
     const ticket = random.id()
     const during = (node: Node, peer: Node, talk: (end: End) => Promise<T>): Promise<T> =>
-      orders.during(node.id, { kind: 'link', ticket, peerId: peer.id, port }, signal, (order) => talk({ node, order }))
+      commands.during(node.id, { kind: 'link', ticket, peerId: peer.id, port }, signal, (command) =>
+        talk({ node, command }),
+      )
     return during(one, other, (first) =>
       during(other, one, async (second) => {
         await connectEnds([first, second], port)
-        return watched([first.order, second.order], signal, (linked) => work({ link: ticket }, linked))
+        return watched([first.command, second.command], signal, (linked) => work({ link: ticket }, linked))
       }),
     )
   }
@@ -130,9 +132,9 @@ export class Links {
   }
 }
 
-/** Aborts `work` when the link fails, or the order of one of its nodes ends. */
+/** Aborts `work` when the link fails, or the command of one of its nodes ends. */
 async function watched<T>(
-  ends: readonly [OpenOrder, OpenOrder],
+  ends: readonly [OpenCommand, OpenCommand],
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
@@ -164,34 +166,34 @@ function keyOf(nodeIds: readonly string[]): string {
   return nodeIds.toSorted().join()
 }
 
-// The leader's side of the notes that make a link (api/links/orders.ts).
+// The leader's side of the notes that make a link (api/links/commands.ts).
 
 /** The code of the error if a node has waited for the other one in vain. */
 const NO_CONNECTION = 'LINK_UNREACHABLE'
 
 export interface End {
   readonly node: Node
-  readonly order: OpenOrder
+  readonly command: OpenCommand
 }
 
-/** @throws {CodedError} NO_CONNECTION; LINK_UNHEARD if neither node can listen; the errors of the orders */
+/** @throws {CodedError} NO_CONNECTION; LINK_UNHEARD if neither node can listen; the errors of the commands */
 async function connectEnds(ends: readonly [End, End], port: number): Promise<void> {
-  const deaf = await Promise.all(ends.map(async (end) => problemOf(end, await end.order.expect('listening'))))
+  const deaf = await Promise.all(ends.map(async (end) => problemOf(end, await end.command.expect('listening'))))
   if (deaf.every(Boolean)) throw new CodedError('LINK_UNHEARD', deaf.join('; '))
-  const dials = ends.map(async ({ order }, at) => {
+  const dials = ends.map(async ({ command }, at) => {
     if (deaf[1 - at]) return deaf[1 - at]!
     const { address } = ends[1 - at]!.node.status
-    order.tunnel.sendNote({ kind: 'dial', address: `${isIPv6(address) ? `[${address}]` : address}:${port}` })
-    return problemOf(ends[at]!, await order.expect('dialed'))
+    command.tunnel.sendNote({ kind: 'dial', address: `${isIPv6(address) ? `[${address}]` : address}:${port}` })
+    return problemOf(ends[at]!, await command.expect('dialed'))
   })
   const dialer = await new Promise<number>((resolve, reject) => {
     for (const [at, dial] of dials.entries()) dial.then((problem) => problem === '' && resolve(at), reject)
     Promise.all(dials).then((problems) => reject(new CodedError(NO_CONNECTION, problems.join('; '))), reject)
   })
-  for (const [at, { order }] of ends.entries())
-    order.tunnel.sendNote({ kind: 'use', end: at === dialer ? 'dialed' : 'accepted' })
+  for (const [at, { command }] of ends.entries())
+    command.tunnel.sendNote({ kind: 'use', end: at === dialer ? 'dialed' : 'accepted' })
   // A node that still dials gives up now, and says so first.
-  await Promise.all(ends.map(({ order }, at) => dials[at]!.then(() => order.expect('linked'))))
+  await Promise.all(ends.map(({ command }, at) => dials[at]!.then(() => command.expect('linked'))))
 }
 
 function problemOf({ node }: End, { problem }: { readonly problem: unknown }): string {

@@ -1,14 +1,14 @@
 // Lets one node send an image's archive to another node's engine.
 
-import type { PlanJson } from '../../api/images/orders.ts'
-import { LINK_BROKEN } from '../../api/links/orders.ts'
+import type { PlanJson } from '../../api/images/commands.ts'
+import { LINK_BROKEN } from '../../api/links/commands.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Links } from './links.ts'
-import type { NodeOrders } from './node-orders.ts'
+import type { NodeCommands } from './node-commands.ts'
 
 export interface ImageRoute {
   readonly nodeIds: readonly [from: string, to: string]
-  readonly orders: NodeOrders
+  readonly commands: NodeCommands
   readonly links: Links
   readonly signal: AbortSignal
 }
@@ -18,7 +18,7 @@ export interface ImageRoute {
  * @returns the names and ids that the engine has loaded
  */
 export async function passImage(
-  { nodeIds, orders, links, signal }: ImageRoute,
+  { nodeIds, commands, links, signal }: ImageRoute,
   name: string,
   plan: PlanJson,
   relay: () => Promise<readonly string[]>,
@@ -27,8 +27,8 @@ export async function passImage(
     return await links.during(nodeIds, signal, async ({ link }, linked) => {
       if (link === undefined) return relay()
       const [loaded] = await Promise.all([
-        orders.call(nodeIds[1], { kind: 'load-image', plan, link }, linked),
-        orders.call(nodeIds[0], { kind: 'send-image', name, plan, link }, linked),
+        commands.call(nodeIds[1], { kind: 'load-image', plan, link }, linked),
+        commands.call(nodeIds[0], { kind: 'send-image', name, plan, link }, linked),
       ])
       return Array.isArray(loaded) ? loaded.map(String) : []
     })

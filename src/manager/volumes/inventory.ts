@@ -1,8 +1,8 @@
 // Reads a node's list of volumes. A node is not trusted to keep the limits.
 
 import { isVolumeName } from '../../api/data-mounts.ts'
+import { type FoundCopies, type FoundVolume, type Inventory, MAX_VOLUMES_PER_NODE } from '../../api/volumes/commands.ts'
 import { parseLineage } from '../../api/volumes/lineage.ts'
-import { type FoundCopies, type FoundVolume, type Inventory, MAX_VOLUMES_PER_NODE } from '../../api/volumes/orders.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 

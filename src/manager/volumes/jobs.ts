@@ -4,16 +4,16 @@
 import { LEVELS } from '../../api/feature-levels.ts'
 import { successorImage } from '../../api/images/next-image.ts'
 import type { Volume } from '../../api/objects.ts'
+import { keptName } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { contains, type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
-import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Links } from '../links/links.ts'
-import type { NodeOrders } from '../links/node-orders.ts'
+import type { NodeCommands } from '../links/node-commands.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
@@ -33,7 +33,7 @@ export interface JobContext {
   readonly group: VolumeGroup
   readonly view: StoreView
   readonly proposer: Proposer
-  readonly orders: NodeOrders
+  readonly commands: NodeCommands
   readonly links: Links
   readonly surveyor: Pick<Surveyor, 'survey'>
   readonly onProgress: (transfer: TransferJson) => void
@@ -68,10 +68,10 @@ export async function runJob(job: VolumeJob, context: JobContext): Promise<void>
 }
 
 async function copy(transfer: Transfer, generation: number, context: JobContext): Promise<void> {
-  const { group, view, orders, signal } = context
+  const { group, view, commands, signal } = context
   for (const volume of group) {
     const { hook: command } = settingsOf(view, [volume])
-    if (command) await orders.call(volume.nodeId, { kind: 'hook', name: volume.spec.Name, command }, signal)
+    if (command) await commands.call(volume.nodeId, { kind: 'hook', name: volume.spec.Name, command }, signal)
   }
   await transfer.approach()
   const made = await transfer.finish(generation, settingsOf(view, group).maxPauseMs)
@@ -117,7 +117,7 @@ async function advanceMove(
 }
 
 /** The tasks run on meanwhile, and a missing image ends the move before it stops them. */
-async function fetchImages(toNodeId: string, { group, view, orders, signal }: JobContext): Promise<void> {
+async function fetchImages(toNodeId: string, { group, view, commands, signal }: JobContext): Promise<void> {
   if ((view.get('node', toNodeId)?.olderLevel ?? LEVELS.safeUpdates) < LEVELS.safeUpdates) return
   const following = tasksMounting(view, group[0].nodeId, namesOf(group)).filter(
     (task) => isRunning(task) && !isOfGlobalService(view, task),
@@ -126,12 +126,12 @@ async function fetchImages(toNodeId: string, { group, view, orders, signal }: Jo
     const service = view.get('service', task.serviceId)
     // No successor follows the task of a job.
     if (service && !service.jobStatus)
-      await orders.call(toNodeId, { kind: 'fetch-image', image: successorImage(service, task) }, signal)
+      await commands.call(toNodeId, { kind: 'fetch-image', image: successorImage(service, task) }, signal)
   }
 }
 
 async function install(move: VolumeMove, context: JobContext): Promise<void> {
-  const { group, view, orders, clock, random, log, signal } = context
+  const { group, view, commands, clock, random, log, signal } = context
   const { toNodeId, cause, copy: { generation = 0, takenAt = '' } = {} } = move
   const lineages = new Map<string, Lineage | undefined>()
   const idOf = (volume: Volume): string =>
@@ -147,8 +147,8 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
     const replaces = [record, ...(cause === 'recovery' ? rivalsOf(view, record) : [])].flatMap(
       (one) => lineageOf(one) ?? [],
     )
-    const order = { kind: 'install', volume, generation, labels, keepAs, replaces, history: historyOf(view) } as const
-    lineages.set(record.id, parseLineage(await orders.call(toNodeId, order, signal)))
+    const command = { kind: 'install', volume, generation, labels, keepAs, replaces, history: historyOf(view) } as const
+    lineages.set(record.id, parseLineage(await commands.call(toNodeId, command, signal)))
   }
   // The data that has made room needs its record as kept data before its old record goes. Otherwise its slot could start unaware.
   if (group.some(({ spec }) => view.volumeAt(toNodeId, spec.Name)))
@@ -159,12 +159,12 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
   if (isFromCopy(move)) log.warn({ ...fields, takenAt }, 'volumes replaced by their copies')
   else log.info(fields, 'volumes moved')
   for (const volume of group)
-    await orders.call(toNodeId, { kind: 'drop', id: idOf(volume), coveredBy: lineages.get(volume.id) }, signal)
+    await commands.call(toNodeId, { kind: 'drop', id: idOf(volume), coveredBy: lineages.get(volume.id) }, signal)
 }
 
 async function rename({ nodeId, volume, left }: VolumeJob & { kind: 'rename' }, context: JobContext): Promise<void> {
   const { stamp, keepAs } = left
-  await context.orders.call(
+  await context.commands.call(
     nodeId,
     { kind: 'rename', volume: { name: volume.spec.Name, stamp }, keepAs },
     context.signal,

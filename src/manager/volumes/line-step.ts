@@ -1,8 +1,8 @@
 // The steps that come before all others: the claims go to the valid data of a line, replaced data is set aside, and diverged data is named.
 
 import type { Volume } from '../../api/objects.ts'
+import { keptName } from '../../api/volumes/commands.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
-import { keptName } from '../../api/volumes/orders.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { StoreView, Transaction } from '../store/types.ts'

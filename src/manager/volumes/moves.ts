@@ -1,8 +1,8 @@
 // The transactions of a move. Until the last one, the volume's valid place is the old node, and ending the move lets its tasks run there.
 
 import type { Task, Volume } from '../../api/objects.ts'
+import { keptName } from '../../api/volumes/commands.ts'
 import type { Lineage } from '../../api/volumes/lineage.ts'
-import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { routePorts } from '../http/service-routes.ts'

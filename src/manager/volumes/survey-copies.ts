@@ -2,8 +2,8 @@
 // of it. Pure.
 
 import type { Volume } from '../../api/objects.ts'
+import type { FoundCopies } from '../../api/volumes/commands.ts'
 import { contains, firstLineage, isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
-import type { FoundCopies } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'

@@ -3,8 +3,8 @@
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
+import { type FoundVolume, type Inventory, keptName } from '../../api/volumes/commands.ts'
 import { isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
-import { type FoundVolume, type Inventory, keptName } from '../../api/volumes/orders.ts'
 import { stampsMatch, type VolumeRecord } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { groupBy } from '../../lib/group-by.ts'

@@ -4,15 +4,15 @@ import { setMaxListeners } from 'node:events'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope } from '../../lib/scope.ts'
-import type { NodeOrders } from '../links/node-orders.ts'
+import type { NodeCommands } from '../links/node-commands.ts'
 import type { Subscribe } from '../loop/keyed-loop.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { updateNode } from '../store/node-writer.ts'
@@ -29,7 +29,7 @@ export interface VolumeLoopOptions {
   readonly view: StoreView
   readonly subscribe: Subscribe
   readonly proposer: Proposer
-  readonly orders: NodeOrders
+  readonly commands: NodeCommands
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -72,9 +72,9 @@ export class Surveyor {
     await scope.close()
   }
 
-  /** Brings the node's records up to date. Returns undefined if the node is not ready, or takes no orders. */
+  /** Brings the node's records up to date. Returns undefined if the node is not ready, or takes no commands. */
   async survey(nodeId: string, maxSizeAgeMs: number, signal: AbortSignal): Promise<Inventory | undefined> {
-    const { view, proposer, orders, clock, random } = this.#options
+    const { view, proposer, commands, clock, random } = this.#options
     for (const task of unboundTasks(view, nodeId)) {
       await proposeCurrent(this.#options, () =>
         unboundTasks(view, nodeId).some(({ id }) => id === task.id)
@@ -86,8 +86,8 @@ export class Surveyor {
     if (node?.status.state !== 'ready') return undefined
     if (node.description.VolumeProblem === undefined) return this.#heard(nodeId).then(() => undefined)
     const [index, dropped] = [view.index, this.#drops.ended]
-    const order = { kind: 'list', maxSizeAgeMs, history: historyOf(view) } as const
-    const inventory = parseInventory(await orders.call(nodeId, order, signal))
+    const command = { kind: 'list', maxSizeAgeMs, history: historyOf(view) } as const
+    const inventory = parseInventory(await commands.call(nodeId, command, signal))
     const asked = { index, isDropping: this.#drops.begun > dropped }
     const { changes, isOutdated, strays } = surveyNode(view, nodeId, inventory, asked, {
       nowMs: clock.wallMs(),
@@ -117,12 +117,12 @@ export class Surveyor {
     { id, generation, lineage }: Survey['strays'][number],
     signal: AbortSignal,
   ): Promise<void> {
-    const { orders, clock, random } = this.#options
+    const { commands, clock, random } = this.#options
     const name = keptName(lineage.name, 'lost', formatTime(clock.wallMs()))
     const volume = { id, name: `${name}${KEPT_COPY_SUFFIX}`, stamp: random.id() }
     const labels = { [KEPT_LABEL]: lineage.name }
-    await orders.call(nodeId, { kind: 'install', volume, generation, labels, keepAs: name, isKept: true }, signal)
-    await orders.call(nodeId, { kind: 'drop', id, coveredBy: lineage }, signal)
+    await commands.call(nodeId, { kind: 'install', volume, generation, labels, keepAs: name, isKept: true }, signal)
+    await commands.call(nodeId, { kind: 'drop', id, coveredBy: lineage }, signal)
     this.#again(nodeId)
   }
 

@@ -2,14 +2,14 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
+import type { Progress, SourceVolume } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, MAX_HOLDERS, parseLineage } from '../../api/volumes/lineage.ts'
-import type { Progress, SourceVolume } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Links, Way } from '../links/links.ts'
-import type { NodeOrders, OpenOrder } from '../links/node-orders.ts'
+import type { NodeCommands, OpenCommand } from '../links/node-commands.ts'
 import type { VolumeGroup } from './volume-users.ts'
 
 /** Much may have changed during a long pass, so another one follows before the tasks are paused or stopped. */
@@ -20,7 +20,7 @@ export interface TransferOptions {
   readonly group: VolumeGroup
   readonly toNodeId: string
   readonly history: string
-  readonly orders: NodeOrders
+  readonly commands: NodeCommands
   readonly links: Links
   readonly onProgress: (transfer: TransferJson) => void
   readonly clock: Clock
@@ -30,7 +30,7 @@ export interface TransferOptions {
 /** A receiver that waits for one volume. */
 interface Receiving {
   readonly volume: Volume
-  readonly order: OpenOrder
+  readonly command: OpenCommand
   readonly sinceMs: number
   readonly way: Way
 }
@@ -64,12 +64,12 @@ export class Transfer {
    * @param maxPauseMs 0 if the tasks have stopped
    */
   async finish(generation: number, maxPauseMs: number): Promise<VolumeCopy> {
-    const { group, toNodeId, history, orders, clock, signal } = this.#options
+    const { group, toNodeId, history, commands, clock, signal } = this.#options
     const holders = [...new Set([toNodeId, ...group.flatMap(({ copies }) => copies.map(({ nodeId }) => nodeId))])]
     const takenAt = formatTime(clock.wallMs())
     // Receivers connect and prepare before the pause, and sync their disks after it.
     const pauseMs = await this.#withReceivers(group, false, (receivers) =>
-      orders.during(
+      commands.during(
         group[0].nodeId,
         { kind: 'hold', volumes: group.map(sourceOf), maxPauseMs, holders: holders.slice(0, MAX_HOLDERS), history },
         signal,
@@ -87,7 +87,7 @@ export class Transfer {
         },
       ),
     )
-    for (const { id } of group) await orders.call(toNodeId, { kind: 'seal', id, generation }, signal)
+    for (const { id } of group) await commands.call(toNodeId, { kind: 'seal', id, generation }, signal)
     return { nodeId: toNodeId, generation, takenAt, pauseMs }
   }
 
@@ -97,25 +97,25 @@ export class Transfer {
     work: (receivers: readonly Receiving[]) => Promise<T>,
   ): Promise<T> {
     if (!volume) return work([])
-    const { toNodeId, orders, links, signal } = this.#options
+    const { toNodeId, commands, links, signal } = this.#options
     const keep =
       volume.copies.find((copy) => copy.nodeId === toNodeId && !copy.storedAs)?.generation ?? volume.meta.version
     const pauses = !isLive && volume.move === undefined
     return links.during([volume.nodeId, toNodeId], signal, (way, linked) =>
-      orders.during(
+      commands.during(
         toNodeId,
         { kind: 'receive', volume: sourceOf(volume), keep, isLive, pauses, ...linkOf(way) },
         linked,
-        async (order) => {
-          const sinceMs = Number((await order.expect('ready')).sinceMs)
-          return this.#withReceivers(rest, isLive, (others) => work([{ volume, order, sinceMs, way }, ...others]))
+        async (command) => {
+          const sinceMs = Number((await command.expect('ready')).sinceMs)
+          return this.#withReceivers(rest, isLive, (others) => work([{ volume, command, sinceMs, way }, ...others]))
         },
       ),
     )
   }
 
-  #send({ volume, order: receiver, sinceMs, way }: Receiving, onSent: () => void): Promise<void> {
-    const { orders, onProgress, clock, signal } = this.#options
+  #send({ volume, command: receiver, sinceMs, way }: Receiving, onSent: () => void): Promise<void> {
+    const { commands, onProgress, clock, signal } = this.#options
     const startMs = clock.nowMs()
     const show = ({ bytes, percent }: Progress): void =>
       onProgress({
@@ -124,7 +124,7 @@ export class Transfer {
         ElapsedMs: Math.round(clock.nowMs() - startMs),
         Detour: way.detour ?? '',
       })
-    return orders.during(
+    return commands.during(
       volume.nodeId,
       { kind: 'send', volume: sourceOf(volume), sinceMs, isMove: volume.move !== undefined, ...linkOf(way) },
       signal,

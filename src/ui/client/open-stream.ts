@@ -1,9 +1,9 @@
 // Opens a stream of `swarmctl ui`: a followed request, an action or a terminal.
 
 import {
+  type PageRequest,
   SOCKET,
   type StreamEnd,
-  type StreamOrder,
   type StreamStart,
   type TerminalSize,
 } from '../../api/page/protocol.ts'
@@ -17,7 +17,7 @@ export interface Stream {
 }
 
 export function openStream(
-  order: StreamOrder,
+  request: PageRequest,
   onData: (data: Uint8Array) => void,
   signal: AbortSignal,
   onStart?: (start: StreamStart) => void,
@@ -26,7 +26,7 @@ export function openStream(
   const socket = new WebSocket(`ws://${location.host}${SOCKET.path}`, [SOCKET.protocol, token])
   socket.binaryType = 'arraybuffer'
   let end: StreamEnd = { exitCode: 1, error: ENDED }
-  socket.onopen = () => socket.send(JSON.stringify(order))
+  socket.onopen = () => socket.send(JSON.stringify(request))
   socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
     if (signal.aborted) return
     if (typeof data !== 'string') return onData(new Uint8Array(data))

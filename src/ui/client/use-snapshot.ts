@@ -42,8 +42,8 @@ async function follow(show: (followed: Followed) => void, signal: AbortSignal): 
       for (const line of lines) snapshot = applyOverview(snapshot, JSON.parse(line) as OverviewJson)
       show({ snapshot })
     }
-    const order = { kind: 'get', path: '/swarmd/overview?follow=1' } as const
-    const { error } = await openStream(order, byLines(onLines), attempt.signal).ended
+    const request = { kind: 'get', path: '/swarmd/overview?follow=1' } as const
+    const { error } = await openStream(request, byLines(onLines), attempt.signal).ended
     silence.cancel()
     signal.removeEventListener('abort', end)
     const reason = attempt.signal.aborted ? 'swarmctl ui is silent.' : (error ?? 'The manager has ended the stream.')

@@ -89,8 +89,8 @@ function useAudit(object: string): Loaded<readonly AuditLine[]> {
         }
         // After an error, silence is the only sign that an empty log is followed again.
         const silence = clock.setTimer(RETRY_MS, () => setLoaded({ value }))
-        const order = { kind: 'get', path: `${path}&tail=${RECORDS_MAX}&follow=1` } as const
-        const { error } = await openStream(order, byLines(onLines), stop.signal).ended
+        const request = { kind: 'get', path: `${path}&tail=${RECORDS_MAX}&follow=1` } as const
+        const { error } = await openStream(request, byLines(onLines), stop.signal).ended
         silence.cancel()
         if (!stop.signal.aborted) setLoaded((last) => ({ ...last, error }))
         await sleep(clock, RETRY_MS, stop.signal)

@@ -17,7 +17,7 @@ import type {
 } from '../../api/spec.ts'
 import type { HostModePort } from '../../overlay/records/desired-state.ts'
 import { ENDPOINT_PORTS_KEY, portsOption } from '../../overlay/records/driver-options.ts'
-import { type TaskOrder, taskFailed } from '../executor.ts'
+import { type ResolvedTask, taskFailed } from '../executor.ts'
 import { withContainerExtras } from './container-extras.ts'
 import { type LogDriverOptions, ROTATION } from './log-rotation.ts'
 import { hostPorts, predefinedNetworks } from './task-networks.ts'
@@ -88,8 +88,8 @@ export interface ContainerBodyOptions {
 export type ContainerBody = Readonly<Record<string, unknown>>
 
 /** @throws {CodedError} TASK_FAILED if the spec is invalid, so that no engine would accept it */
-export function containerBody(order: TaskOrder, options: ContainerBodyOptions): ContainerBody {
-  const { task } = order
+export function containerBody(resolved: ResolvedTask, options: ContainerBodyOptions): ContainerBody {
+  const { task } = resolved
   const { spec, networks, secretVariables = new Map<string, string>() } = options
   if (!spec.Image) throw taskFailed('dockerexec: image required')
   checkHostname(spec.Hostname ?? '')
@@ -140,7 +140,7 @@ export function containerBody(order: TaskOrder, options: ContainerBodyOptions): 
       ExtraHosts: extraHosts(spec.Hosts ?? []),
       SecurityOpt: securityOptions(spec.Privileges ?? {}),
       LogConfig: logConfig(logDriver(task, options)),
-      NetworkMode: networks ? Object.keys(networks.endpoints)[0] : networkMode(order),
+      NetworkMode: networks ? Object.keys(networks.endpoints)[0] : networkMode(resolved),
     }),
     NetworkingConfig: networks && { EndpointsConfig: networks.endpoints },
   })
@@ -301,7 +301,7 @@ function mounts(
 }
 
 /** json-file has no limit by default. Anybody can make the proxy write a line, so its limit is lower. */
-function logDriver(task: TaskOrder['task'], options: ContainerBodyOptions): Driver | undefined {
+function logDriver(task: ResolvedTask['task'], options: ContainerBodyOptions): Driver | undefined {
   const driver = task.spec.LogDriver ?? task.logDriver
   if ((driver?.Name || options.defaultLogDriver) !== 'json-file') return driver
   if (task.httpRole === 'proxy')
@@ -340,8 +340,8 @@ function securityOptions(privileges: Privileges): readonly string[] | undefined 
 }
 
 /** The predefined network that the task requests. undefined: the engine's default bridge, as for a Swarm service without networks. */
-function networkMode(order: TaskOrder): string | undefined {
-  const names = predefinedNetworks(order)
+function networkMode(resolved: ResolvedTask): string | undefined {
+  const names = predefinedNetworks(resolved)
   if (names.length > 1) throw taskFailed(`a task can use only one of the networks ${names.join(', ')}`)
   return names[0]
 }

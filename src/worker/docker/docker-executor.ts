@@ -21,7 +21,7 @@ import {
   type Executor,
   type MissingImage,
   type ObservedContainer,
-  type TaskOrder,
+  type ResolvedTask,
   taskFailed,
 } from '../executor.ts'
 import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
@@ -213,29 +213,29 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  async prepare(order: TaskOrder, signal: AbortSignal): Promise<ObservedContainer> {
-    const { task } = order
+  async prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer> {
+    const { task } = resolved
     const asked = task.spec.ContainerSpec
     if (!asked) throw taskFailed('this node runs containers only')
     if (!asked.Image) throw taskFailed('dockerexec: image required')
-    const spec = expandContainerSpec(order, task.httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
+    const spec = expandContainerSpec(resolved, task.httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
     checkFeatures(spec, await this.#engine.apiVersion())
-    const networks = await this.#networksOf(order)
+    const networks = await this.#networksOf(resolved)
     if (usesVolumePlugin(spec)) this.#onPlugins.add(task.id)
-    const hasOwn = predefinedNetworks(order).length > 0 || task.attachments.some(({ isNodeLocal }) => isNodeLocal)
+    const hasOwn = predefinedNetworks(resolved).length > 0 || task.attachments.some(({ isNodeLocal }) => isNodeLocal)
     if (!hasOwn) this.#withOneGateway.add(task.id)
     const made = this.#tracker.making(task.id)
     let pullProblem = ''
     try {
       const [held, image] = await Promise.all([
         networks && this.#hold(task.id, networks),
-        this.#images.fetch(wantedImage(order), this.#peers({ taskId: task.id }, signal), signal),
+        this.#images.fetch(wantedImage(resolved), this.#peers({ taskId: task.id }, signal), signal),
       ])
       if (image.kind === 'missing') pullProblem = image.problem
-      await this.#pullSteps(order, signal)
+      await this.#pullSteps(resolved, signal)
       // `signal` no longer aborts the step from here on, because a created container must be recorded.
-      if (image.kind === 'missing') return await this.#make(order, spec, held)
-      return await this.#make(withImage(order, image.name), { ...spec, Image: image.name }, held)
+      if (image.kind === 'missing') return await this.#make(resolved, spec, held)
+      return await this.#make(withImage(resolved, image.name), { ...spec, Image: image.name }, held)
     } catch (error) {
       this.#forget(task.id)
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
@@ -275,15 +275,15 @@ export class DockerExecutor implements Executor {
 
   /** Creates the container with its files and networks, or returns the existing one of this task. */
   async #make(
-    order: TaskOrder,
+    resolved: ResolvedTask,
     spec: ContainerSpec,
     networks: ContainerNetworks | undefined,
   ): Promise<ObservedContainer> {
-    const { task } = order
+    const { task } = resolved
     await requirePlainVolumes(this.#engine, task, spec)
     const info = await this.#infoNow()
     const security = engineSecurity(info)
-    const files = [...(await this.#files.write(order, spec, security))]
+    const files = [...(await this.#files.write(resolved, spec, security))]
     if (task.httpRole === 'proxy')
       files.push(await proxyFolder(this.#files, task.id, security), await tableMount(this.#files, task.id, security))
     const dockerSocket = await this.#dockerSocket(task, spec)
@@ -292,7 +292,7 @@ export class DockerExecutor implements Executor {
     const atOnce = several ? all : all.slice(0, 1)
     const options: ContainerBodyOptions = {
       spec,
-      secretVariables: secretVariables(order, spec),
+      secretVariables: secretVariables(resolved, spec),
       files: [...files, ...(networks ? await this.#networkFiles.write(task.id, spec, networks, security) : [])],
       needsLabels: security.needsLabels,
       defaultLogDriver: info.LoggingDriver,
@@ -306,9 +306,9 @@ export class DockerExecutor implements Executor {
         nameServer: networks.nameServer,
       },
     }
-    const body = containerBody(order, options)
+    const body = containerBody(resolved, options)
     if (taskHookLabel(task.serviceLabels))
-      await this.#hooks.keep(task.id, hookPlan(order, options, all.slice(atOnce.length)))
+      await this.#hooks.keep(task.id, hookPlan(resolved, options, all.slice(atOnce.length)))
     const containerId = await this.#create(task, body)
     if (typeof containerId !== 'string') return containerId
     if (networks) {
@@ -354,13 +354,13 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  async #networksOf(order: TaskOrder): Promise<ContainerNetworks | undefined> {
+  async #networksOf(resolved: ResolvedTask): Promise<ContainerNetworks | undefined> {
     const { dataPlane } = this.#options
-    if (order.task.attachments.length === 0) return undefined
+    if (resolved.task.attachments.length === 0) return undefined
     if (!dataPlane) throw taskFailed('this node has no data plane for the networks of the cluster')
     try {
-      const ports = await numbered(hostPorts(order.task), order.task.serviceLabels)
-      return containerNetworks(order, await dataPlane.facts(), ports)
+      const ports = await numbered(hostPorts(resolved.task), resolved.task.serviceLabels)
+      return containerNetworks(resolved, await dataPlane.facts(), ports)
     } catch (error) {
       throw errorCode(error) === 'DATA_PLANE_UNAVAILABLE' ? taskFailed(errorMessage(error), error) : error
     }
@@ -589,9 +589,13 @@ export class DockerExecutor implements Executor {
     this.#engine.close()
   }
 
-  async fetchImage(order: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
-    const image = await this.#images.fetch(order, this.#peers({ taskId: order.taskId, isNext: true }, signal), signal)
-    return image.kind === 'missing' ? { ...image, problem: missingImageText(order.image, image.problem) } : undefined
+  async fetchImage(command: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
+    const image = await this.#images.fetch(
+      command,
+      this.#peers({ taskId: command.taskId, isNext: true }, signal),
+      signal,
+    )
+    return image.kind === 'missing' ? { ...image, problem: missingImageText(command.image, image.problem) } : undefined
   }
 
   #peers(request: ImageRequest, signal: AbortSignal): AskPeers | undefined {
@@ -600,12 +604,12 @@ export class DockerExecutor implements Executor {
   }
 
   /** A missing image rejects the task here, before an update stops the task's predecessor. */
-  async #pullSteps(order: TaskOrder, signal: AbortSignal): Promise<void> {
-    const own = wantedImage(order)
-    for (const step of replicaSteps(order.task.serviceLabels)) {
+  async #pullSteps(resolved: ResolvedTask, signal: AbortSignal): Promise<void> {
+    const own = wantedImage(resolved)
+    for (const step of replicaSteps(resolved.task.serviceLabels)) {
       const { image, number } = step
       if (image === undefined) continue
-      const registryAuth = stepLogin(step, own.image, order.registryAuth)
+      const registryAuth = stepLogin(step, own.image, resolved.registryAuth)
       const found = await this.#images.fetch({ ...own, image, registryAuth }, undefined, signal)
       // The container of such a step is created by the image's own name, so a copy does not help.
       if (found.kind === 'present' && found.name === image) continue
@@ -638,12 +642,12 @@ export class DockerExecutor implements Executor {
   }
 }
 
-function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }: TaskOrder): WantedImage {
+function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }: ResolvedTask): WantedImage {
   return { serviceId, image: spec.ContainerSpec?.Image ?? '', registryAuth, policy: pullPolicy(serviceLabels) }
 }
 
 /** The containers of `pre_start` steps are made from the task's spec too. */
-function withImage(order: TaskOrder, Image: string): TaskOrder {
-  const { spec } = order.task
-  return { ...order, task: { ...order.task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Image } } } }
+function withImage(resolved: ResolvedTask, Image: string): ResolvedTask {
+  const { spec } = resolved.task
+  return { ...resolved, task: { ...resolved.task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Image } } } }
 }

@@ -7,13 +7,13 @@ import { hostnameProblem } from '../../api/validation/names.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { FunctionError, type FunctionTable, takes, textOf } from '../../lib/go-text/template/functions.ts'
 import type { Value } from '../../lib/go-text/template/value.ts'
-import { type TaskOrder, taskFailed } from '../executor.ts'
+import { type ResolvedTask, taskFailed } from '../executor.ts'
 
 /** @throws {CodedError} TASK_FAILED with Swarm's text if a template cannot be expanded or a host name is invalid */
-export function expandContainerSpec(order: TaskOrder, spec: ContainerSpec): ContainerSpec {
+export function expandContainerSpec(resolved: ResolvedTask, spec: ContainerSpec): ContainerSpec {
   let expanded: ContainerSpec
   try {
-    expanded = expandTemplates(spec, templateContext(order.task, order.node))
+    expanded = expandTemplates(spec, templateContext(resolved.task, resolved.node))
   } catch (error) {
     throw taskFailed(errorMessage(error), error)
   }
@@ -26,7 +26,7 @@ export function expandContainerSpec(order: TaskOrder, spec: ContainerSpec): Cont
  * Functions for templates in secrets and configs. `secret` and `config` return the content of another secret or config, by the name of its
  * target file. `env` returns a variable of the container's environment.
  */
-export function payloadFunctions(order: TaskOrder, expanded: ContainerSpec): FunctionTable {
+export function payloadFunctions(resolved: ResolvedTask, expanded: ContainerSpec): FunctionTable {
   const payload = (data: string | undefined) => Buffer.from(data ?? '', 'base64').toString()
   const found = (value: string | undefined, what: string, name: Value) => {
     if (value === undefined) throw new FunctionError(`${what} target ${textOf(name)} not found`)
@@ -35,12 +35,12 @@ export function payloadFunctions(order: TaskOrder, expanded: ContainerSpec): Fun
   return new Map([
     takes('secret', ['string'], ([name]) => {
       const reference = expanded.Secrets?.find(({ File }) => File?.Name === name)
-      const secret = order.secrets.get(reference?.SecretID ?? '')
+      const secret = resolved.secrets.get(reference?.SecretID ?? '')
       return found(secret && payload(secret.spec.Data), 'secret', name)
     }),
     takes('config', ['string'], ([name]) => {
       const reference = expanded.Configs?.find(({ File }) => File?.Name === name)
-      const config = order.configs.get(reference?.ConfigID ?? '')
+      const config = resolved.configs.get(reference?.ConfigID ?? '')
       return found(config && payload(config.spec.Data), 'config', name)
     }),
     takes('env', ['string'], ([name]) => {

@@ -5,7 +5,7 @@ import { stepContainer } from '../../api/hooks/step-container.ts'
 import { type CommandHook, commandHooks, replicaSteps } from '../../api/hooks/task-hooks.ts'
 import { taskName } from '../../api/objects.ts'
 import { ENDPOINT_PORTS_KEY } from '../../overlay/records/driver-options.ts'
-import type { TaskOrder } from '../executor.ts'
+import type { ResolvedTask } from '../executor.ts'
 import { type ContainerBody, type ContainerBodyOptions, containerBody, NODE_ID_LABEL } from './container-body.ts'
 import { expandContainerSpec } from './expand-spec.ts'
 import { secretVariables } from './task-files.ts'
@@ -36,22 +36,22 @@ export interface HookPlan {
  * @throws {CodedError} TASK_FAILED if the container of a step is invalid
  */
 export function hookPlan(
-  order: TaskOrder,
+  resolved: ResolvedTask,
   options: ContainerBodyOptions,
   laterEndpoints: ContainerNetworks['endpoints'],
 ): HookPlan {
-  const { task } = order
+  const { task } = resolved
   const { networks } = options
   // The ports of the node are for the task's own container.
-  const withoutPorts = { ...order, task: { ...task, endpoint: undefined } }
+  const withoutPorts = { ...resolved, task: { ...task, endpoint: undefined } }
   const steps = replicaSteps(task.serviceLabels).map((step): PlannedStep => {
-    const stepSpec = expandContainerSpec(order, stepContainer(task.spec.ContainerSpec ?? {}, step))
+    const stepSpec = expandContainerSpec(resolved, stepContainer(task.spec.ContainerSpec ?? {}, step))
     // A proxy that reads the labels of containers must not send requests to a step.
     const spec = { ...stepSpec, Labels: {}, TTY: false, OpenStdin: false }
     const body = containerBody(withoutPorts, {
       ...options,
       spec,
-      secretVariables: secretVariables(order, spec),
+      secretVariables: secretVariables(resolved, spec),
       networks: networks && {
         ...networks,
         endpoints: Object.fromEntries(unpublished(Object.entries(networks.endpoints))),
@@ -77,7 +77,7 @@ export function hookPlan(
     pre_start: steps,
     post_start: commandHooks('post_start', task.serviceLabels),
     pre_stop: commandHooks('pre_stop', task.serviceLabels),
-    hidden: [...order.secrets.values()]
+    hidden: [...resolved.secrets.values()]
       .map(({ spec }) => Buffer.from(spec.Data ?? '', 'base64').toString())
       .concat([...(options.secretVariables?.values() ?? [])]),
   }

@@ -9,7 +9,7 @@ import { variableOf, variableValue, variableValueProblem } from '../../api/secre
 import type { ContainerSpec, Driver, FileTarget, SecretReference } from '../../api/spec.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
 import { errorMessage, unlessMissing } from '../../lib/errors.ts'
-import { type TaskOrder, taskFailed } from '../executor.ts'
+import { type ResolvedTask, taskFailed } from '../executor.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './engine-security.ts'
 import { inStep, payloadFunctions } from './expand-spec.ts'
@@ -33,14 +33,14 @@ export class TaskFiles {
    * @throws {CodedError} TASK_FAILED if the task's spec is invalid
    */
   async write(
-    order: TaskOrder,
+    resolved: ResolvedTask,
     expanded: ContainerSpec,
     { rootUid, rootGid }: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
   ): Promise<readonly FileMount[]> {
-    const files = filesOf(order, expanded)
+    const files = filesOf(resolved, expanded)
     if (files.length === 0) return []
     await this.#mounted()
-    const directory = join(this.#root, order.task.id)
+    const directory = join(this.#root, resolved.task.id)
     await rm(directory, { recursive: true, force: true })
     await mkdir(directory, { mode: 0o700 })
     for (const [index, file] of files.entries()) {
@@ -117,12 +117,12 @@ export class TaskFiles {
  * The values of the secrets that are variables, by the variable's name.
  * @throws {CodedError} TASK_FAILED if a secret is missing or cannot be a variable
  */
-export function secretVariables(order: TaskOrder, expanded: ContainerSpec): ReadonlyMap<string, string> {
+export function secretVariables(resolved: ResolvedTask, expanded: ContainerSpec): ReadonlyMap<string, string> {
   const values = new Map<string, string>()
   for (const reference of expanded.Secrets ?? []) {
     const variable = variableOf(reference)
     if (variable === undefined) continue
-    const content = secretContent(order, expanded, reference)
+    const content = secretContent(resolved, expanded, reference)
     const problem = variableValueProblem(reference.SecretName ?? '', variable, content)
     if (problem !== undefined) throw taskFailed(problem)
     values.set(variable, variableValue(content))
@@ -138,39 +138,39 @@ interface TaskFile {
   readonly mode: number
 }
 
-function filesOf(order: TaskOrder, spec: ContainerSpec): readonly TaskFile[] {
+function filesOf(resolved: ResolvedTask, spec: ContainerSpec): readonly TaskFile[] {
   const files: TaskFile[] = []
   for (const reference of spec.Secrets ?? []) {
     const { File: file } = reference
     if (!file) throw taskFailed(`secret target type is not a file target`)
     if (variableOf(reference) !== undefined) continue
-    const content = secretContent(order, spec, reference)
+    const content = secretContent(resolved, spec, reference)
     files.push({ ...ownership(file), content, target: targetOf(file, '/run/secrets') })
   }
   for (const { File: file, Runtime: runtime, ConfigID: id = '', ConfigName: name = '' } of spec.Configs ?? []) {
     if (runtime && !file) continue
     if (!file) throw taskFailed(`config target type is not a file target`)
-    const config = order.configs.get(id)
+    const config = resolved.configs.get(id)
     if (!config) throw taskFailed(`config ${name} is not available to this task`)
-    const content = payload(order, spec, config.spec, `config ${name}`)
+    const content = payload(resolved, spec, config.spec, `config ${name}`)
     files.push({ ...ownership(file), content, target: targetOf(file, '/') })
   }
   return files
 }
 
 function secretContent(
-  order: TaskOrder,
+  resolved: ResolvedTask,
   spec: ContainerSpec,
   { SecretID = '', SecretName = '' }: SecretReference,
 ): Uint8Array {
-  const secret = order.secrets.get(SecretID)
+  const secret = resolved.secrets.get(SecretID)
   if (!secret) throw taskFailed(`secret ${SecretName} is not available to this task`)
   if (secret.spec.Driver) throw taskFailed(`secret ${SecretName} comes from a driver: not supported on this node`)
-  return payload(order, spec, secret.spec, `secret ${SecretName}`)
+  return payload(resolved, spec, secret.spec, `secret ${SecretName}`)
 }
 
 function payload(
-  order: TaskOrder,
+  resolved: ResolvedTask,
   spec: ContainerSpec,
   from: { readonly Data?: string; readonly Templating?: Driver },
   what: string,
@@ -180,7 +180,9 @@ function payload(
   if (driver === '') return content
   if (driver !== 'golang') throw taskFailed(`${what}: unrecognized template type ${driver}`)
   return inStep(`failed to expand ${what}`, () =>
-    Buffer.from(expandText(content.toString(), templateContext(order.task, order.node), payloadFunctions(order, spec))),
+    Buffer.from(
+      expandText(content.toString(), templateContext(resolved.task, resolved.node), payloadFunctions(resolved, spec)),
+    ),
   )
 }
 

@@ -25,7 +25,7 @@ import {
   portsOption,
   upstreamsOption,
 } from '../../overlay/records/driver-options.ts'
-import { type TaskOrder, taskFailed } from '../executor.ts'
+import { type ResolvedTask, taskFailed } from '../executor.ts'
 import { type NodeLocalSettings, nodeLocalPart } from './node-local-part.ts'
 
 /** The wanted state of an engine network. */
@@ -73,9 +73,9 @@ export interface ContainerNetworks {
 const PREDEFINED: ReadonlySet<string> = new Set(['host', 'none', 'bridge'])
 
 /** The engine's own networks (`host`, `none`, `bridge`) that the task uses. */
-export function predefinedNetworks(order: TaskOrder): readonly string[] {
-  const targets = (order.task.spec.Networks ?? []).map(({ Target = '' }) => Target)
-  return targets.filter((target) => PREDEFINED.has(target) && !order.networks.has(target))
+export function predefinedNetworks(resolved: ResolvedTask): readonly string[] {
+  const targets = (resolved.task.spec.Networks ?? []).map(({ Target = '' }) => Target)
+  return targets.filter((target) => PREDEFINED.has(target) && !resolved.networks.has(target))
 }
 
 /** The networks that a container needs, and its options for them. */
@@ -103,17 +103,17 @@ export interface NetworkWishes {
  * @throws {CodedError} as `networksFor`
  */
 export function containerNetworks(
-  order: TaskOrder,
+  resolved: ResolvedTask,
   facts: DataPlaneFacts,
   ports: readonly HostModePort[] = [],
 ): ContainerNetworks | undefined {
-  const { task, networks } = order
+  const { task, networks } = resolved
   if (task.attachments.length === 0) return undefined
   return networksFor(
     {
       attachments: task.attachments,
       networks,
-      others: predefinedNetworks(order),
+      others: predefinedNetworks(resolved),
       isTask: true,
       publishesOnHost: hostPorts(task).length > 0,
       ports,

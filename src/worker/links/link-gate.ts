@@ -2,7 +2,7 @@
 // that the leader has named.
 
 import type { Duplex } from 'node:stream'
-import { LINK_DIAL_MS, type LinkOrder, TICKET_LENGTH } from '../../api/links/orders.ts'
+import { LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { PeerSockets } from '../../lib/peer-sockets.ts'
@@ -12,7 +12,7 @@ import { LinkStream } from './link-stream.ts'
 const ACCEPTED = '+'
 
 interface Expected {
-  readonly order: LinkOrder
+  readonly command: LinkCommand
   readonly onAccepted: (stream: LinkStream) => void
 }
 
@@ -34,19 +34,19 @@ export class LinkGate {
   }
 
   /** Resolves when the node listens, which it does until `signal` aborts. @throws {Error} EADDRINUSE */
-  async expect(order: LinkOrder, onAccepted: Expected['onAccepted'], signal: AbortSignal): Promise<void> {
+  async expect(command: LinkCommand, onAccepted: Expected['onAccepted'], signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
-    const port = this.#ports.get(order.port) ?? {
-      listening: this.#sockets.listen(order.port, (socket, nodeId) => void this.#admit(socket, nodeId)),
+    const port = this.#ports.get(command.port) ?? {
+      listening: this.#sockets.listen(command.port, (socket, nodeId) => void this.#admit(socket, nodeId)),
       users: 0,
     }
     port.users++
-    this.#ports.set(order.port, port)
-    this.#expected.set(order.ticket, { order, onAccepted })
+    this.#ports.set(command.port, port)
+    this.#expected.set(command.ticket, { command, onAccepted })
     const leave = (): void => {
-      this.#expected.delete(order.ticket)
+      this.#expected.delete(command.ticket)
       if (--port.users > 0) return
-      this.#ports.delete(order.port)
+      this.#ports.delete(command.port)
       port.listening.then(
         (close) => close(),
         () => {},
@@ -57,7 +57,7 @@ export class LinkGate {
   }
 
   /** Resolves when the other node has accepted the ticket. @throws {CodedError} CONNECTION_… */
-  async dial({ ticket, peerId }: LinkOrder, address: string, signal: AbortSignal): Promise<LinkStream> {
+  async dial({ ticket, peerId }: LinkCommand, address: string, signal: AbortSignal): Promise<LinkStream> {
     const stream = new LinkStream(await this.#sockets.dial(address, peerId, LINK_DIAL_MS, signal), this.#clock)
     stream.write(ticket)
     if ((await this.#read(stream, ACCEPTED.length, signal)) === ACCEPTED) return stream
@@ -69,7 +69,7 @@ export class LinkGate {
     const stream = new LinkStream(socket, this.#clock)
     const ticket = await this.#read(stream, TICKET_LENGTH, new AbortController().signal)
     const expected = this.#expected.get(ticket)
-    if (expected?.order.peerId !== nodeId) return void stream.destroy()
+    if (expected?.command.peerId !== nodeId) return void stream.destroy()
     this.#expected.delete(ticket)
     expected.onAccepted(stream)
     stream.write(ACCEPTED)

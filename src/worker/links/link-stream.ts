@@ -2,7 +2,7 @@
 // what arrives in one turn of the event loop, and likewise what is written.
 
 import { Duplex } from 'node:stream'
-import { type Flow, LINK_BROKEN } from '../../api/links/orders.ts'
+import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
 import { BufferCollector } from '../../lib/buffer-collector.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'

@@ -1,8 +1,8 @@
-// A node's side of the order `link` (api/links/orders.ts), and the links that other orders can use.
+// A node's side of the command `link` (api/links/commands.ts), and the links that other commands can use.
 
 import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
-import { FLOW_EVERY_MS, LINK_BROKEN, type LinkOrder } from '../../api/links/orders.ts'
+import { FLOW_EVERY_MS, LINK_BROKEN, type LinkCommand } from '../../api/links/commands.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -16,14 +16,14 @@ export class NodeLinks {
   readonly #clock: Clock
   /** by ticket */
   readonly #unused = new Map<string, LinkStream>()
-  #orders = 0
+  #commands = 0
 
   constructor(sockets: PeerSockets, clock: Clock) {
     this.#gate = new LinkGate(sockets, clock)
     this.#clock = clock
   }
 
-  /** A link serves one order. @throws {CodedError} STREAM_LOST */
+  /** A link serves one command. @throws {CodedError} STREAM_LOST */
   take(ticket: string): Duplex {
     const stream = this.#unused.get(ticket)
     if (!stream) throw new CodedError('STREAM_LOST', 'the link to the other node has ended')
@@ -32,16 +32,16 @@ export class NodeLinks {
   }
 
   /** Makes the link, and keeps it until `signal` aborts. @throws {CodedError} LINK_BROKEN, LINKS_EXHAUSTED */
-  async keep(order: LinkOrder, tunnel: Tunnel, signal: AbortSignal): Promise<void> {
-    if (this.#orders >= LIMITS.linksPerNode)
+  async keep(command: LinkCommand, tunnel: Tunnel, signal: AbortSignal): Promise<void> {
+    if (this.#commands >= LIMITS.linksPerNode)
       throw new CodedError('LINKS_EXHAUSTED', `a node already has ${LIMITS.linksPerNode} links`)
     let stream: LinkStream | undefined
-    this.#orders++
+    this.#commands++
     try {
-      stream = await this.#meet(order, tunnel, signal)
+      stream = await this.#meet(command, tunnel, signal)
       const broken = new AbortController()
       stream.once('error', () => broken.abort())
-      this.#unused.set(order.ticket, stream)
+      this.#unused.set(command.ticket, stream)
       tunnel.sendNote({ kind: 'linked' })
       while (!signal.aborted) {
         if (stream.errored) throw stream.errored
@@ -49,25 +49,25 @@ export class NodeLinks {
         await sleep(this.#clock, FLOW_EVERY_MS, signal, broken.signal)
       }
     } finally {
-      this.#orders--
-      this.#unused.delete(order.ticket)
+      this.#commands--
+      this.#unused.delete(command.ticket)
       stream?.destroy()
     }
   }
 
-  async #meet(order: LinkOrder, tunnel: Tunnel, signal: AbortSignal): Promise<LinkStream> {
+  async #meet(command: LinkCommand, tunnel: Tunnel, signal: AbortSignal): Promise<LinkStream> {
     const meeting = new Scope(signal)
     const ends = new Map<'dialed' | 'accepted', LinkStream>()
     try {
       const problem = await this.#gate
-        .expect(order, (stream) => ends.set('accepted', stream), meeting.signal)
-        .then(() => '', listenProblem(order.port))
+        .expect(command, (stream) => ends.set('accepted', stream), meeting.signal)
+        .then(() => '', listenProblem(command.port))
       tunnel.sendNote({ kind: 'listening', problem })
       let note = await tunnel.nextNote()
       if (note.kind === 'dial') {
         const { address } = note
         meeting.spawn('dial', async (dialing) => {
-          const dialed = this.#gate.dial(order, address, dialing).then((stream) => ends.set('dialed', stream))
+          const dialed = this.#gate.dial(command, address, dialing).then((stream) => ends.set('dialed', stream))
           tunnel.sendNote({ kind: 'dialed', problem: await dialed.then(() => '', errorMessage) })
         })
         note = await tunnel.nextNote()

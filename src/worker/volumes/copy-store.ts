@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs'
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Command, FoundCopies, Progress } from '../../api/volumes/commands.ts'
 import { covers, type Lineage, parseLineage, reusableGenerations } from '../../api/volumes/lineage.ts'
-import type { FoundCopies, Order, Progress } from '../../api/volumes/orders.ts'
 import { checked, withChecksum } from '../../lib/checksum.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
@@ -55,8 +55,8 @@ export class CopyStore {
     return join(this.#directory(id), String(generation), 'data')
   }
 
-  async receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
-    const { volume, keep, isLive, pauses } = order
+  async receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+    const { volume, keep, isLive, pauses } = command
     const incoming = await this.#prepare(volume.id, keep)
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
@@ -102,7 +102,7 @@ export class CopyStore {
     }
   }
 
-  async seal({ id, generation }: Order<'seal'>): Promise<void> {
+  async seal({ id, generation }: Command<'seal'>): Promise<void> {
     const directory = this.#directory(id)
     if (!existsSync(join(directory, 'incoming')))
       throw new CodedError('COPY_DROPPED', 'the unfinished copy was deleted meanwhile')
@@ -110,14 +110,14 @@ export class CopyStore {
     await syncDisk(directory)
   }
 
-  async drop({ id, coveredBy }: Order<'drop'>): Promise<void> {
+  async drop({ id, coveredBy }: Command<'drop'>): Promise<void> {
     const directory = this.#directory(id)
     for (const [generation, lineage] of await this.#lineages(id))
       if (covers(coveredBy, lineage)) await this.#discard(directory, generation)
     if ((await this.#generations(id)).length === 0) await removeTree(directory)
   }
 
-  /** Generations after `keep` stay too, because the order may come from a leader that does not know the current one. */
+  /** Generations after `keep` stay too, because the command may come from a leader that does not know the current one. */
   async #prepare(id: string, keep: number): Promise<string> {
     const directory = this.#directory(id)
     const incoming = join(directory, 'incoming')

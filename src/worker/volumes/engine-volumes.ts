@@ -7,9 +7,9 @@ import type { Readable, Writable } from 'node:stream'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
+import { type Changes, type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
-import { type Changes, type Inventory, keptName, type Order, type SourceVolume } from '../../api/volumes/orders.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { duplexPair } from '../../lib/duplex-pair.ts'
@@ -120,11 +120,11 @@ export class EngineVolumes implements NodeVolumes {
       await this.#catalog.update(name, (lineage) => granted(lineage, task, this.#now()))
   }
 
-  async list(order: Order<'list'>): Promise<Inventory> {
-    const { maxSizeAgeMs } = order
+  async list(command: Command<'list'>): Promise<Inventory> {
+    const { maxSizeAgeMs } = command
     const { signal } = this.#scope
     const found = await this.#mutex.run('catalog', async () =>
-      this.#report.withLineages(await this.#catalog.list(signal), order),
+      this.#report.withLineages(await this.#catalog.list(signal), command),
     )
     const volumes = await this.#report.withSizes(found, maxSizeAgeMs, signal)
     if (maxSizeAgeMs === 0) this.#rsync = '' // a user asks, who may just have changed it
@@ -142,13 +142,13 @@ export class EngineVolumes implements NodeVolumes {
     }
   }
 
-  hook({ name, command }: Order<'hook'>, signal: AbortSignal): Promise<void> {
+  hook({ name, command }: Command<'hook'>, signal: AbortSignal): Promise<void> {
     // A paused container cannot run a command.
     return this.#mutex.run(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
   }
 
   hold(
-    { volumes, maxPauseMs, holders, history }: Order<'hold'>,
+    { volumes, maxPauseMs, holders, history }: Command<'hold'>,
     whileHeld: () => Promise<unknown>,
     signal: AbortSignal,
     isCopy = true,
@@ -189,7 +189,7 @@ export class EngineVolumes implements NodeVolumes {
     )
   }
 
-  async send({ volume, sinceMs, isMove }: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
+  async send({ volume, sinceMs, isMove }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#options
     // Otherwise the move would stop the tasks first, and fail then.
     if (isMove) await this.#containers.requireUnwritten([volume.name], 'except by tasks')
@@ -210,38 +210,38 @@ export class EngineVolumes implements NodeVolumes {
     })
   }
 
-  receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
-    return this.#withCopies(order.volume.id, (copies) => copies.receive(order, sender, signal))
+  receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+    return this.#withCopies(command.volume.id, (copies) => copies.receive(command, sender, signal))
   }
 
-  seal(order: Order<'seal'>): Promise<void> {
-    return this.#withCopies(order.id, (copies) => copies.seal(order))
+  seal(command: Command<'seal'>): Promise<void> {
+    return this.#withCopies(command.id, (copies) => copies.seal(command))
   }
 
-  install(order: Order<'install'>): Promise<Lineage | undefined> {
-    const { volume, generation, labels, keepAs } = order
+  install(command: Command<'install'>): Promise<Lineage | undefined> {
+    const { volume, generation, labels, keepAs } = command
     return this.#withCopies(volume.id, async (copies) => {
-      const lineage = lineageAfter(order, await copies.lineageOf(volume.id, generation), this.#now())
+      const lineage = lineageAfter(command, await copies.lineageOf(volume.id, generation), this.#now())
       const files = copies.filesOf(volume.id, generation)
       await this.#mutex.run('catalog', () => this.#catalog.install(volume.name, lineage, files, labels, keepAs))
       return this.#catalog.update(volume.name, (stored) => stored)
     })
   }
 
-  choose(order: Order<'choose'>): Promise<void> {
-    return this.#mutex.run('catalog', () => this.#catalog.choose(order))
+  choose(command: Command<'choose'>): Promise<void> {
+    return this.#mutex.run('catalog', () => this.#catalog.choose(command))
   }
 
-  rename({ volume, keepAs }: Order<'rename'>): Promise<void> {
+  rename({ volume, keepAs }: Command<'rename'>): Promise<void> {
     return this.#mutex.run('catalog', () => this.#catalog.rename(volume, keepAs))
   }
 
-  remove({ name }: Order<'remove'>): Promise<void> {
+  remove({ name }: Command<'remove'>): Promise<void> {
     return this.#mutex.run('catalog', () => this.#catalog.remove(name))
   }
 
-  drop(order: Order<'drop'>): Promise<void> {
-    return this.#withCopies(order.id, (copies) => copies.drop(order))
+  drop(command: Command<'drop'>): Promise<void> {
+    return this.#withCopies(command.id, (copies) => copies.drop(command))
   }
 
   /** Writes the volume's state of one moment as a tar stream. A slow reader does not lengthen the pause of containers. */

@@ -1,4 +1,4 @@
-// Runs the operations on each key one after another. An aborted order may still be cleaning up when its successor arrives.
+// Runs the operations on each key one after another. An aborted command may still be cleaning up when its successor arrives.
 
 export class KeyedMutex {
   /** the last operation on each key */

@@ -1,12 +1,12 @@
-// The interface to a node's volumes, and the code that executes the leader's orders with it. EngineVolumes uses a real engine and disk;
-// the simulator has its own. api/volumes/orders.ts says what each order does.
+// The interface to a node's volumes, and the code that executes the leader's commands with it. EngineVolumes uses a real engine and disk;
+// the simulator has its own. api/volumes/commands.ts says what each command does.
 
 import type { Duplex } from 'node:stream'
-import type { OrderNote } from '../../api/node-order.ts'
+import type { CommandNote } from '../../api/node-command.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
+import type { Changes, Command, Inventory, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
-import type { Changes, Inventory, Order, Progress, VolumeNote, VolumeOrder } from '../../api/volumes/orders.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 
@@ -29,57 +29,57 @@ export interface NodeVolumes {
   has(volume: RequiredVolume): Promise<boolean>
   /** Notes beside the task's volumes that it is about to write to them. */
   beginWriting(task: Task): Promise<void>
-  list(order: Order<'list'>): Promise<Inventory>
-  hook(order: Order<'hook'>, signal: AbortSignal): Promise<void>
-  hold(order: Order<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
-  send(order: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
-  receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
-  seal(order: Order<'seal'>): Promise<void>
-  install(order: Order<'install'>): Promise<Lineage | undefined>
-  choose(order: Order<'choose'>): Promise<void>
-  rename(order: Order<'rename'>): Promise<void>
-  remove(order: Order<'remove'>): Promise<void>
-  drop(order: Order<'drop'>): Promise<void>
+  list(command: Command<'list'>): Promise<Inventory>
+  hook(command: Command<'hook'>, signal: AbortSignal): Promise<void>
+  hold(command: Command<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
+  send(command: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
+  receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
+  seal(command: Command<'seal'>): Promise<void>
+  install(command: Command<'install'>): Promise<Lineage | undefined>
+  choose(command: Command<'choose'>): Promise<void>
+  rename(command: Command<'rename'>): Promise<void>
+  remove(command: Command<'remove'>): Promise<void>
+  drop(command: Command<'drop'>): Promise<void>
 }
 
 export function volumeGone(name: string): CodedError {
   return new CodedError('VOLUME_MISSING', `the volume ${name} was removed from this node`)
 }
 
-/** The lineage of the volume that an order makes of a copy. */
-export function lineageAfter(order: Order<'install'>, copy: Lineage | undefined, stillAt: string): Lineage {
-  const { volume, isKept, replaces = [], history = '' } = order
+/** The lineage of the volume that a command makes of a copy. */
+export function lineageAfter(command: Command<'install'>, copy: Lineage | undefined, stillAt: string): Lineage {
+  const { volume, isKept, replaces = [], history = '' } = command
   const { name, stamp } = volume
   if (isKept && copy) return { ...copy, stamp, stillAt }
   return installed(name, copy, { branch: branchOf(name, stamp), stamp, replaces, history, stillAt })
 }
 
-export function unknownOrder(): CodedError {
+export function unknownCommand(): CodedError {
   return new CodedError('STREAM_UNKNOWN', 'this node does not know this order: upgrade its swarmd')
 }
 
 /** @param bytes leads to the other node of a transfer */
-export function applyVolumeOrder(
+export function applyVolumeCommand(
   volumes: NodeVolumes,
-  order: VolumeOrder,
+  command: VolumeCommand,
   tunnel: Tunnel,
   bytes: Duplex,
   signal: AbortSignal,
 ): Promise<unknown> {
-  const ask = (note: VolumeNote): Promise<OrderNote> => {
+  const ask = (note: VolumeNote): Promise<CommandNote> => {
     tunnel.sendNote(note)
     return tunnel.nextNote()
   }
-  switch (order.kind) {
+  switch (command.kind) {
     case 'list':
-      return volumes.list(order)
+      return volumes.list(command)
     case 'hook':
-      return volumes.hook(order, signal)
+      return volumes.hook(command, signal)
     case 'hold':
-      return volumes.hold(order, () => ask({ kind: 'held' }), signal)
+      return volumes.hold(command, () => ask({ kind: 'held' }), signal)
     case 'send':
       return volumes.send(
-        order,
+        command,
         { bytes, onChanges: (changes) => tunnel.sendNote({ kind: 'changes', ...changes }) },
         signal,
       )
@@ -89,21 +89,21 @@ export function applyVolumeOrder(
         changesSince: async (sinceMs) => (await ask({ kind: 'ready', sinceMs })) as Changes,
         onProgress: (progress) => tunnel.sendNote({ kind: 'progress', ...progress }),
       }
-      return volumes.receive(order, sender, signal)
+      return volumes.receive(command, sender, signal)
     }
     case 'seal':
-      return volumes.seal(order)
+      return volumes.seal(command)
     case 'install':
-      return volumes.install(order)
+      return volumes.install(command)
     case 'choose':
-      return volumes.choose(order)
+      return volumes.choose(command)
     case 'rename':
-      return volumes.rename(order)
+      return volumes.rename(command)
     case 'remove':
-      return volumes.remove(order)
+      return volumes.remove(command)
     case 'drop':
-      return volumes.drop(order)
+      return volumes.drop(command)
     default:
-      throw unknownOrder()
+      throw unknownCommand()
   }
 }

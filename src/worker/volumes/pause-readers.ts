@@ -18,7 +18,7 @@ export class PauseReaders {
 
   /**
    * Returns the function to call, once, when the volume has been read. After a reader has failed, only the leader ends the pause.
-   * @throws {CodedError} WRITERS_CHANGED if the pause is over, because a late order of a former leader has read the volume
+   * @throws {CodedError} WRITERS_CHANGED if the pause is over, because a late command of a former leader has read the volume
    */
   begin(volumeId: string): () => void {
     if (this.#isOver()) throw new CodedError('WRITERS_CHANGED', 'the pause has ended before the copy began')

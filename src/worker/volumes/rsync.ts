@@ -3,7 +3,7 @@
 
 import { rm, writeFile } from 'node:fs/promises'
 import type { Duplex } from 'node:stream'
-import type { Progress } from '../../api/volumes/orders.ts'
+import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { runProgram, startProgram } from './program.ts'

@@ -7,9 +7,9 @@ import { basename, dirname, join } from 'node:path'
 import type Docker from 'dockerode'
 import { storageOf } from '../../api/data-mounts.ts'
 import type { Labels } from '../../api/spec.ts'
+import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { chosen, isSetBack, type Lineage } from '../../api/volumes/lineage.ts'
-import type { FoundVolume, Order } from '../../api/volumes/orders.ts'
 import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -126,7 +126,7 @@ export class VolumeCatalog {
   }
 
   /** @throws {CodedError} VOLUME_MISSING; CONFLICT */
-  async choose({ volume: wanted, name, keepAs, replaces, history }: Order<'choose'>): Promise<void> {
+  async choose({ volume: wanted, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
     const volume = await this.#matching(wanted)
     if (!volume) throw volumeGone(wanted.name)
     const { Name, Mountpoint } = plain(volume)

@@ -1,8 +1,8 @@
 // Completes the list of a node's volumes for the leader: brings their lineages up to date, and measures them.
 
+import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { confirmed, type Lineage } from '../../api/volumes/lineage.ts'
-import type { FoundVolume, Order } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime, parseTime } from '../../lib/clock.ts'
 import { CLOCKS_DIFFER_MS, SteadyTime } from '../../lib/steady-time.ts'
 import { bytesChangedSince, lastChangeSince } from './recent-files.ts'
@@ -35,9 +35,9 @@ export class VolumeReport {
     this.#time = new SteadyTime(options.clock)
   }
 
-  async withLineages(found: readonly CatalogVolume[], order: Order<'list'>): Promise<readonly CatalogVolume[]> {
+  async withLineages(found: readonly CatalogVolume[], command: Command<'list'>): Promise<readonly CatalogVolume[]> {
     const { containers, marks, clock } = this.#options
-    const { history = '', maxSizeAgeMs } = order
+    const { history = '', maxSizeAgeMs } = command
     const written = found.some(({ lineage }) => lineage) ? await containers.written() : new Set<string>()
     const at = formatTime(clock.wallMs())
     const volumes: CatalogVolume[] = []

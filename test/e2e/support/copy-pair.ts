@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { Transform } from 'node:stream'
-import type { Changes } from '../../../src/api/volumes/orders.ts'
+import type { Changes } from '../../../src/api/volumes/commands.ts'
 import { SystemClock, sleep } from '../../../src/lib/clock.ts'
 import { duplexPair } from '../../../src/lib/duplex-pair.ts'
 import { SystemRandom } from '../../../src/lib/random.ts'
@@ -122,9 +122,9 @@ export class CopyPair {
         )
       })
     const volume = { id: 'v', name: 'v', stamp: 's' }
-    const order = { kind: 'receive', volume, keep: this.generation, isLive, pauses: !isLive } as const
+    const command = { kind: 'receive', volume, keep: this.generation, isLive, pauses: !isLive } as const
     scope.spawn('receive', (signal) =>
-      this.copies.receive(order, { bytes: receiver, changesSince, onProgress: () => {} }, signal),
+      this.copies.receive(command, { bytes: receiver, changesSince, onProgress: () => {} }, signal),
     )
     try {
       await scope.wait()

@@ -1,8 +1,8 @@
-// Three nodes with the leader's loops, for tests of volumes. No node takes orders: a test reports for them.
+// Three nodes with the leader's loops, for tests of volumes. No node takes commands: a test reports for them.
 
 import type { Cluster, Volume } from '../../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
-import type { FoundCopies, FoundVolume, Inventory } from '../../../src/api/volumes/orders.ts'
+import type { FoundCopies, FoundVolume, Inventory } from '../../../src/api/volumes/commands.ts'
 import { errorCode } from '../../../src/lib/errors.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'

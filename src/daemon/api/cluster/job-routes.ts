@@ -8,12 +8,12 @@ import { sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 
-type Order = (context: ControlContext, job: string, user: string) => Promise<void>
+type JobAction = (context: ControlContext, job: string, user: string) => Promise<void>
 
 export function jobRoutes(server: ServerContext): readonly Route[] {
   const reads = { place: 'manager', method: 'GET', action: 'read', object: 'service' } as const
   const writes = { place: 'leader', method: 'POST', action: 'operate', object: 'service' } as const
-  const orders: Readonly<Record<string, Order>> = {
+  const actions: Readonly<Record<string, JobAction>> = {
     '/swarmd/jobs/{id}/stop': stopJob,
     '/swarmd/jobs/{id}/pause': pauseJob,
     '/swarmd/jobs/{id}/resume': resumeJob,
@@ -41,12 +41,12 @@ export function jobRoutes(server: ServerContext): readonly Route[] {
         sendJson(call, 201, { Number: number })
       },
     },
-    ...Object.entries(orders).map(
-      ([path, order]): Route => ({
+    ...Object.entries(actions).map(
+      ([path, action]): Route => ({
         ...writes,
         path,
         handle: async (call, state) => {
-          await order(controlOf(server, state, call), call.id, userName(call.caller.identity))
+          await action(controlOf(server, state, call), call.id, userName(call.caller.identity))
           sendEmpty(call, 204)
         },
       }),

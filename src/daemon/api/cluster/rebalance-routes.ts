@@ -6,7 +6,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import {
   beginRebalance,
   planRebalance,
-  rebalanceOrder,
+  rebalanceOptions,
   rebalancePlanJson,
   rebalanceStatus,
   stopRebalance,
@@ -67,7 +67,7 @@ async function begin(server: ServerContext, call: Call, state: ManagerState): Pr
   const request = decodeJson(call, rebalanceRequestDecoder)
   if (request.Volumes && call.rights.role !== 'admin')
     throw new CodedError('FORBIDDEN', 'only an admin may move volumes', { details: { rule: 'role' } })
-  const order = rebalanceOrder(state.view, request)
+  const options = rebalanceOptions(state.view, request)
   // The room on a node depends on the tasks of all stacks.
   const view = wholeView(state.view)
   const map = new ClusterMap()
@@ -78,7 +78,7 @@ async function begin(server: ServerContext, call: Call, state: ManagerState): Pr
   try {
     const slices = new Slices(server.clock, call.signal)
     for (const _ of map.build(view)) await slices.rest()
-    for (const one of planRebalance(view, map, order, server.clock.wallMs())) {
+    for (const one of planRebalance(view, map, options, server.clock.wallMs())) {
       if (one) planned.push(one)
       await slices.rest()
     }
@@ -86,8 +86,8 @@ async function begin(server: ServerContext, call: Call, state: ManagerState): Pr
     unsubscribe()
   }
   if (call.signal.aborted) return
-  const begun = request.DryRun ? [] : await beginRebalance(controlOf(server, state, call), order, planned)
-  const plan = rebalancePlanJson(view, planned, order, begun)
+  const begun = request.DryRun ? [] : await beginRebalance(controlOf(server, state, call), options, planned)
+  const plan = rebalancePlanJson(view, planned, options, begun)
   const shown = <T extends { readonly Reason: string }>(one: T): T => ({
     ...one,
     Reason: redactedText(state.view, one.Reason),

@@ -23,7 +23,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
 
-export interface RebalanceOrder {
+export interface RebalanceOptions {
   readonly services: readonly Service[]
   /** ids of the target nodes */
   readonly onto: readonly string[]
@@ -32,7 +32,7 @@ export interface RebalanceOrder {
 }
 
 /** @throws {CodedError} if a name is unknown, a node takes no tasks, or the number of parallel moves is invalid */
-export function rebalanceOrder(view: StoreView, request: RebalanceRequestJson): RebalanceOrder {
+export function rebalanceOptions(view: StoreView, request: RebalanceRequestJson): RebalanceOptions {
   const { Services = [], Nodes = [], Volumes = false, AtOnce } = request
   const named = new Map(Services.map((input) => find(view, 'service', input)).map((service) => [service.id, service]))
   const services =
@@ -62,7 +62,7 @@ function openNode(node: Node): Node {
 export function planRebalance(
   view: StoreView,
   map: ClusterMap,
-  { services, onto, volumes }: RebalanceOrder,
+  { services, onto, volumes }: RebalanceOptions,
   nowMs: number,
 ): Generator<ServiceMoves | undefined, void> {
   return planMoves(view, map, { services, onto, volumes, nowMs })
@@ -74,7 +74,7 @@ export function planRebalance(
  */
 export async function beginRebalance(
   context: ControlContext,
-  order: RebalanceOrder,
+  options: RebalanceOptions,
   planned: readonly ServiceMoves[],
 ): Promise<readonly string[]> {
   const begun: string[] = []
@@ -83,10 +83,10 @@ export async function beginRebalance(
     let isBegun = false
     await proposeCurrent(context, (view) => {
       const current = view.get('service', service.id)
-      const isFree = current && !isRebalancing(current) && obstacleOf(view, current, order.volumes) === undefined
+      const isFree = current && !isRebalancing(current) && obstacleOf(view, current, options.volumes) === undefined
       isBegun = isFree === true
       if (!isFree) return undefined
-      const { onto, volumes, atOnce } = order
+      const { onto, volumes, atOnce } = options
       const run = { cause: 'a user requested it', atOnce, onto, volumes, planned: moves.length }
       const rebalance = newRebalance(run, context.clock.wallMs(), context.random)
       return [{ kind: 'update', object: { ...current, rebalance }, expectedVersion: current.meta.version }]
@@ -115,7 +115,7 @@ export async function stopRebalance(context: ControlContext, input: string): Pro
 export function rebalancePlanJson(
   view: StoreView,
   planned: readonly ServiceMoves[],
-  order: RebalanceOrder,
+  options: RebalanceOptions,
   begun: readonly string[],
 ): RebalancePlanJson {
   return {
@@ -135,7 +135,7 @@ export function rebalancePlanJson(
       excluded === undefined ? [] : [{ ServiceID: service.id, Service: service.spec.Name ?? '', Reason: excluded }],
     ),
     Services: planned.length,
-    AtOnce: order.atOnce,
+    AtOnce: options.atOnce,
     Begun: begun,
   }
 }

@@ -1,9 +1,9 @@
 // `swarmctl volume check`: what nodes and volumes lack, and what the next copies will cost.
 
 import type { Volume } from '../../../api/objects.ts'
+import type { Inventory } from '../../../api/volumes/commands.ts'
 import type { VolumeCheckJson } from '../../../api/volumes/json.ts'
 import { COPY_MAX_PAUSE_LABEL } from '../../../api/volumes/labels.ts'
-import type { Inventory } from '../../../api/volumes/orders.ts'
 import { volumeProblems } from '../../volumes/problems.ts'
 import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/volume-users.ts'

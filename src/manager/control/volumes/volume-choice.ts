@@ -3,9 +3,9 @@
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
+import { keptName } from '../../../api/volumes/commands.ts'
 import type { VolumeUseJson } from '../../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
-import { keptName } from '../../../api/volumes/orders.ts'
 import { formatTime } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { CodedError } from '../../../lib/errors.ts'
@@ -26,7 +26,7 @@ interface Choice {
 
 /** Makes the volume's data the valid one of its name, together with the other volumes of its slot. Nothing is deleted. */
 export async function useVolume(context: UpkeepContext, input: string): Promise<VolumeUseJson> {
-  const { view, orders, surveyor, clock, signal } = context
+  const { view, commands, surveyor, clock, signal } = context
   requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
   const [meant] = matchingVolumes(view, input)
   // A choice replaces the other data only as far as the cluster knows it.
@@ -49,7 +49,7 @@ export async function useVolume(context: UpkeepContext, input: string): Promise<
     losers.filter(({ presence }) => presence !== 'missing').map((loser) => volumeReference(view, loser)),
   )
   for (const { volume, name, losers } of choices) {
-    const order = {
+    const command = {
       kind: 'choose',
       volume: { name: volume.spec.Name, stamp: volume.isReplaced ? '' : volume.stamp },
       name,
@@ -57,7 +57,7 @@ export async function useVolume(context: UpkeepContext, input: string): Promise<
       replaces: [...losers, ...(volume.isReplaced ? [volume] : [])].flatMap((loser) => lineageOf(loser) ?? []),
       history: historyOf(view),
     } as const
-    await orders.call(nodeId, order, signal)
+    await commands.call(nodeId, command, signal)
   }
   await surveyor.survey(nodeId, Number.MAX_SAFE_INTEGER, signal)
   return { Used, Replaced }

@@ -3,13 +3,13 @@
 
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
+import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../../api/volumes/commands.ts'
 import type { VolumePruneJson } from '../../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import { contains, covers, type Lineage } from '../../../api/volumes/lineage.ts'
-import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../../api/volumes/orders.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Links } from '../../links/links.ts'
-import type { NodeOrders } from '../../links/node-orders.ts'
+import type { NodeCommands } from '../../links/node-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
@@ -35,7 +35,7 @@ import { findVolume, stateOf } from './volumes.ts'
 
 /** What a leader runs for volumes. */
 export interface VolumeLoops {
-  readonly orders: NodeOrders
+  readonly commands: NodeCommands
   readonly links: Links
   readonly surveyor: Surveyor
   readonly keeper: VolumeKeeper
@@ -157,14 +157,14 @@ async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: bo
   const { Name: name } = volume.spec
   await context.surveyor.dropping(async () => {
     if (isOnNode && !name.startsWith('/'))
-      await context.orders.call(volume.nodeId, { kind: 'remove', name }, context.signal)
+      await context.commands.call(volume.nodeId, { kind: 'remove', name }, context.signal)
     await forgetVolume(context, volume)
   })
 }
 
 /** Deletes the record and the copies of a volume. A copy that cannot be reached now gets a record of its own when its node returns. */
 export function forgetVolume(context: UpkeepContext, volume: Volume): Promise<void> {
-  const { orders, surveyor, signal } = context
+  const { commands, surveyor, signal } = context
   return surveyor.dropping(async () => {
     await proposeCurrent(context, (view) => {
       const current = view.get('volume', volume.id)
@@ -177,7 +177,7 @@ export function forgetVolume(context: UpkeepContext, volume: Volume): Promise<vo
     const coveredBy = known && { ...known, state: Number.MAX_SAFE_INTEGER }
     await Promise.allSettled(
       volume.copies.map((copy) =>
-        orders.call(copy.nodeId, { kind: 'drop', id: storedAs(volume, copy), coveredBy }, signal),
+        commands.call(copy.nodeId, { kind: 'drop', id: storedAs(volume, copy), coveredBy }, signal),
       ),
     )
   })
@@ -250,12 +250,12 @@ function listerOf(view: StoreView, nodeId: string, id: string): Volume | undefin
 }
 
 function dropCopies(context: UpkeepContext, nodeId: string, id: string, coveredBy: Lineage | undefined): Promise<void> {
-  const { view, proposer, orders, surveyor, signal } = context
+  const { view, proposer, commands, surveyor, signal } = context
   const volume = listerOf(view, nodeId, id)
   return surveyor.dropping(async () => {
     if (volume)
       await proposer.propose([updated(volume, { copies: volume.copies.filter((copy) => copy.nodeId !== nodeId) })])
-    await orders.call(nodeId, { kind: 'drop', id, coveredBy }, signal)
+    await commands.call(nodeId, { kind: 'drop', id, coveredBy }, signal)
   })
 }
 

@@ -1,4 +1,4 @@
-// An order about an image may be aborted at any moment. It then fails and leaves no error behind, which would end swarmd.
+// A command about an image may be aborted at any moment. It then fails and leaves no error behind, which would end swarmd.
 
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -6,17 +6,17 @@ import type { AddressInfo } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
-import type { ImageOrder } from '../../src/api/images/orders.ts'
+import type { ImageCommand } from '../../src/api/images/commands.ts'
 import { Engine } from '../../src/daemon/engine/engine.ts'
-import { imageOrders } from '../../src/daemon/image-orders.ts'
+import { imageCommands } from '../../src/daemon/image-commands.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { tarOf } from '../../src/lib/write-tar.ts'
 
 const files = Array.from({ length: 200 }, (_, at) => ({ name: `file-${at}`, data: Buffer.alloc(2_000) }))
-/** Without its end, so that only the abort ends an order. */
+/** Without its end, so that only the abort ends a command. */
 const archive = tarOf(files, 0).subarray(0, -2_000)
 const plan = { paths: [], isBare: false, added: [] }
-const ORDERS: readonly ImageOrder[] = [
+const COMMANDS: readonly ImageCommand[] = [
   { kind: 'list-image', name: 'x' },
   { kind: 'send-image', name: 'x', plan, link: 'l' },
   { kind: 'load-image', plan, link: 'l' },
@@ -30,17 +30,17 @@ const server = createServer((request, response) => {
 await once(server.listen(0, '127.0.0.1'), 'listening')
 t.teardown(() => server.close().closeAllConnections())
 const { port } = server.address() as AddressInfo
-const apply = imageOrders(new Engine({ kind: 'tcp', host: '127.0.0.1', port }, new SystemClock()))
+const apply = imageCommands(new Engine({ kind: 'tcp', host: '127.0.0.1', port }, new SystemClock()))
 
-for (const order of ORDERS) {
-  t.test(`${order.kind} fails after an abort, also if its link has closed first`, async (t) => {
+for (const command of COMMANDS) {
+  t.test(`${command.kind} fails after an abort, also if its link has closed first`, async (t) => {
     const outcomes = new Set<string>()
     for (let turns = 0; turns < 20; turns++) {
       for (const isLinkClosed of [false, true]) {
         const [link, abort] = [new PassThrough().on('error', () => {}), new AbortController()]
-        if (order.kind === 'load-image') link.write(archive)
+        if (command.kind === 'load-image') link.write(archive)
         else link.resume()
-        const outcome = apply(order, link, abort.signal).then(
+        const outcome = apply(command, link, abort.signal).then(
           () => 'done',
           () => 'failed',
         )

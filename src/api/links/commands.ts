@@ -1,11 +1,11 @@
 // A link is a connection between two nodes that carries the bytes of one transfer, so that they do not pass through the leader. The leader
-// gives both nodes the order `link`, and the link ends with either order. The notes on each order's tunnel:
+// gives both nodes the command `link`, and the link ends with either command. The notes on each command's tunnel:
 //
 //   node    listening   it waits for the other node, or says why it cannot
 //   leader  dial        only if the other node listens; both directions are tried at once, because one node may be behind a NAT
 //   node    dialed
 //   leader  use         which of the connections is the link
-//   node    linked      other orders can now name the link, and the node no longer listens
+//   node    linked      other commands can now name the link, and the node no longer listens
 //   node    flow        repeated until the end
 
 /** The length of `Random.id`. */
@@ -16,7 +16,7 @@ export const FLOW_EVERY_MS = 2_000
 /** The code of the error if a link fails after it was made. */
 export const LINK_BROKEN = 'LINK_BROKEN'
 
-export interface LinkOrder {
+export interface LinkCommand {
   readonly kind: 'link'
   /** Names the link. The node accepts one connection that shows this text and has the certificate of `peerId`. */
   readonly ticket: string

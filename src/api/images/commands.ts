@@ -1,4 +1,4 @@
-// What the leader tells two nodes to do, so that an image passes between them on a link (api/links/orders.ts). Neither node gets access
+// What the leader tells two nodes to do, so that an image passes between them on a link (api/links/commands.ts). Neither node gets access
 // to the other's engine.
 
 /** An ArchivePlan. The receiver applies it too, because it does not trust the sender. */
@@ -8,7 +8,7 @@ export interface PlanJson {
   readonly added: readonly (readonly [path: string, text: string])[]
 }
 
-export type ImageOrder =
+export type ImageCommand =
   /** Answers with the listing of the image's archive, as JSON. */
   | { readonly kind: 'list-image'; readonly name: string }
   | { readonly kind: 'send-image'; readonly name: string; readonly plan: PlanJson; readonly link: string }

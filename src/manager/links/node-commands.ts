@@ -1,46 +1,46 @@
-// The leader's side of orders (api/node-order.ts).
+// The leader's side of commands (api/node-command.ts).
 
-import type { NodeOrder, OrderNote } from '../../api/node-order.ts'
+import type { CommandNote, NodeCommand } from '../../api/node-command.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
-import { ALIVE_EVERY_MS, type Progress } from '../../api/volumes/orders.ts'
+import { ALIVE_EVERY_MS, type Progress } from '../../api/volumes/commands.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 
 const SILENCE_MS = 6 * ALIVE_EVERY_MS
 export const MAX_MESSAGE_LENGTH = 1_000
 
-export interface OpenOrder {
+export interface OpenCommand {
   readonly tunnel: Tunnel
   /** Waits for the node's next note, which must be of this kind. @throws {CodedError} the node's error; STREAM_LOST */
-  expect<K extends OrderNote['kind']>(
+  expect<K extends CommandNote['kind']>(
     kind: K,
     onProgress?: (progress: Progress) => void,
-  ): Promise<Extract<OrderNote, { kind: K }>>
+  ): Promise<Extract<CommandNote, { kind: K }>>
 }
 
-export class NodeOrders {
-  readonly #dial: (nodeId: string, order: NodeOrder) => Promise<Tunnel>
+export class NodeCommands {
+  readonly #dial: (nodeId: string, command: NodeCommand) => Promise<Tunnel>
   readonly #clock: Clock
 
-  constructor(dial: (nodeId: string, order: NodeOrder) => Promise<Tunnel>, clock: Clock) {
+  constructor(dial: (nodeId: string, command: NodeCommand) => Promise<Tunnel>, clock: Clock) {
     this.#dial = dial
     this.#clock = clock
   }
 
-  /** Gives an order and returns its result, which the caller has to check. */
-  call(nodeId: string, order: NodeOrder, signal: AbortSignal): Promise<unknown> {
-    return this.during(nodeId, order, signal, async (open) => (await open.expect('done')).result)
+  /** Gives a command and returns its result, which the caller has to check. */
+  call(nodeId: string, command: NodeCommand, signal: AbortSignal): Promise<unknown> {
+    return this.during(nodeId, command, signal, async (open) => (await open.expect('done')).result)
   }
 
-  /** Gives an order, which the node aborts as soon as `talk` has ended or `signal` aborts. */
+  /** Gives a command, which the node aborts as soon as `talk` has ended or `signal` aborts. */
   async during<T>(
     nodeId: string,
-    order: NodeOrder,
+    command: NodeCommand,
     signal: AbortSignal,
-    talk: (open: OpenOrder) => Promise<T>,
+    talk: (open: OpenCommand) => Promise<T>,
   ): Promise<T> {
     signal.throwIfAborted()
-    const dialing = this.#dial(nodeId, order)
+    const dialing = this.#dial(nodeId, command)
     const close = (): void =>
       void dialing.then(
         (tunnel) => tunnel.destroy(),
@@ -64,17 +64,17 @@ export class NodeOrders {
     }
   }
 
-  async #expect<K extends OrderNote['kind']>(
+  async #expect<K extends CommandNote['kind']>(
     tunnel: Tunnel,
     kind: K,
     onProgress?: (progress: Progress) => void,
-  ): Promise<Extract<OrderNote, { kind: K }>> {
+  ): Promise<Extract<CommandNote, { kind: K }>> {
     for (;;) {
       const silence = this.#clock.setTimer(SILENCE_MS, () =>
         tunnel.destroy(new CodedError('STREAM_LOST', 'the node does not answer')),
       )
       const note = await tunnel.nextNote().finally(() => silence.cancel())
-      if (note.kind === kind) return note as Extract<OrderNote, { kind: K }>
+      if (note.kind === kind) return note as Extract<CommandNote, { kind: K }>
       if (note.kind === 'failed')
         throw new CodedError(String(note.code), String(note.message).slice(0, MAX_MESSAGE_LENGTH))
       if (note.kind === 'progress') onProgress?.({ bytes: Number(note.bytes), percent: Number(note.percent) })

@@ -2,7 +2,7 @@
 
 import { LIMITS } from '../../api/limits.ts'
 import { type PageAction, PLAN_CHOICES } from '../../api/page/actions.ts'
-import type { StreamOrder, TerminalSize } from '../../api/page/protocol.ts'
+import type { PageRequest, TerminalSize } from '../../api/page/protocol.ts'
 import { isRecord } from '../../api/spec-equality.ts'
 import { CliError } from '../line/cli-error.ts'
 
@@ -13,12 +13,12 @@ const NAME = /^[^-\s=\p{Cc}][^=\p{Cc}]{0,254}$/u
 const MAX_TERMINAL_CELLS = 65_535
 
 /** @throws {CliError} */
-export function parseOrder(message: string | Buffer): StreamOrder {
-  const order = parseFields(message)
-  if (order.kind === 'get') return { kind: 'get', path: text(order, 'path') }
-  if (order.kind === 'act') return { kind: 'act', act: parseAction(fields(order.act)) }
-  if (order.kind === 'terminal')
-    return { kind: 'terminal', taskId: name(order, 'taskId'), size: size(fields(order.size)) }
+export function parsePageRequest(message: string | Buffer): PageRequest {
+  const request = parseFields(message)
+  if (request.kind === 'get') return { kind: 'get', path: text(request, 'path') }
+  if (request.kind === 'act') return { kind: 'act', act: parseAction(fields(request.act)) }
+  if (request.kind === 'terminal')
+    return { kind: 'terminal', taskId: name(request, 'taskId'), size: size(fields(request.size)) }
   throw invalid('kind', 'get, act or terminal')
 }
 

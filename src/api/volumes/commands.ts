@@ -1,12 +1,12 @@
-// What the leader tells nodes to do with volumes. Each order has its own tunnel. The node answers with notes, of which `done` or `failed`
-// is the last; the leader then closes the tunnel. The bytes of `send` and `receive` travel on the `link` that these orders name
-// (api/links/orders.ts). Without one, the leader passes them between the two tunnels.
+// What the leader tells nodes to do with volumes. Each command has its own tunnel. The node answers with notes, of which `done` or `failed`
+// is the last; the leader then closes the tunnel. The bytes of `send` and `receive` travel on the `link` that these commands name
+// (api/links/commands.ts). Without one, the leader passes them between the two tunnels.
 
 import type { Labels } from '../spec.ts'
 import type { Lineage } from './lineage.ts'
 import type { RequiredVolume, VolumeStorage } from './record.ts'
 
-/** A node sends a note at least this often, so that the leader can tell a long order from a dead connection. */
+/** A node sends a note at least this often, so that the leader can tell a long command from a dead connection. */
 export const ALIVE_EVERY_MS = 5_000
 export const MAX_VOLUMES_PER_NODE = 20_000
 
@@ -15,7 +15,7 @@ export interface SourceVolume extends RequiredVolume {
   readonly id: string
 }
 
-export type VolumeOrder =
+export type VolumeCommand =
   /** Answers with an Inventory. With a `maxSizeAgeMs` of 0, the node also looks for changed files. `history`: see `Cluster.history`. */
   | { readonly kind: 'list'; readonly maxSizeAgeMs: number; readonly history?: string }
   /** Runs a shell command in one container that writes to the volume. */
@@ -83,7 +83,7 @@ export type VolumeOrder =
   /** Deletes the copies of a volume on the node: all, or those that `coveredBy` covers. */
   | { readonly kind: 'drop'; readonly id: string; readonly coveredBy?: Lineage | undefined }
 
-export type Order<K extends VolumeOrder['kind']> = Extract<VolumeOrder, { kind: K }>
+export type Command<K extends VolumeCommand['kind']> = Extract<VolumeCommand, { kind: K }>
 
 export type VolumeNote =
   | { readonly kind: 'alive' }

@@ -1,22 +1,22 @@
-// Executes one order of the leader, and answers on its tunnel.
+// Executes one command of the leader, and answers on its tunnel.
 
 import type { Duplex } from 'node:stream'
-import type { FetchOrder } from '../api/images/next-image.ts'
-import type { ImageOrder } from '../api/images/orders.ts'
-import type { NodeOrder } from '../api/node-order.ts'
+import type { ImageCommand } from '../api/images/commands.ts'
+import type { FetchCommand } from '../api/images/next-image.ts'
+import type { NodeCommand } from '../api/node-command.ts'
 import type { Tunnel } from '../api/tunnel.ts'
-import { ALIVE_EVERY_MS } from '../api/volumes/orders.ts'
+import { ALIVE_EVERY_MS } from '../api/volumes/commands.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { Scope } from '../lib/scope.ts'
 import type { Executor } from './executor.ts'
 import type { NodeLinks } from './links/node-links.ts'
-import { applyVolumeOrder, type NodeVolumes, unknownOrder } from './volumes/node-volumes.ts'
+import { applyVolumeCommand, type NodeVolumes, unknownCommand } from './volumes/node-volumes.ts'
 
-export type NodeImages = (order: ImageOrder, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
+export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
 
-/** A node does not know the orders for a part that it lacks. */
-export interface OrderParts {
+/** A node does not know the commands for a part that it lacks. */
+export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
   readonly images?: NodeImages | undefined
   readonly executor?: Pick<Executor, 'fetchImage'> | undefined
@@ -25,9 +25,9 @@ export interface OrderParts {
 }
 
 /** Resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */
-export async function serveOrder(
-  parts: OrderParts,
-  order: NodeOrder,
+export async function serveCommand(
+  parts: CommandParts,
+  command: NodeCommand,
   tunnel: Tunnel,
   signal: AbortSignal,
 ): Promise<void> {
@@ -36,8 +36,8 @@ export async function serveOrder(
   scope.spawn('order', async (running) => {
     let link: Duplex | undefined
     try {
-      link = 'link' in order && order.link !== undefined ? known(parts.links).take(order.link) : undefined
-      tunnel.sendNote({ kind: 'done', result: await apply(parts, order, tunnel, link ?? tunnel, running) })
+      link = 'link' in command && command.link !== undefined ? known(parts.links).take(command.link) : undefined
+      tunnel.sendNote({ kind: 'done', result: await apply(parts, command, tunnel, link ?? tunnel, running) })
     } catch (error) {
       // After an abort, the closed tunnel tells the leader to try again. The other node must not take part of the bytes for all.
       if (running.aborted) return
@@ -56,22 +56,22 @@ export async function serveOrder(
 }
 
 function apply(
-  { volumes, images, executor, links }: OrderParts,
-  order: NodeOrder,
+  { volumes, images, executor, links }: CommandParts,
+  command: NodeCommand,
   tunnel: Tunnel,
   bytes: Duplex,
   signal: AbortSignal,
 ): Promise<unknown> {
-  if (order.kind === 'link') return known(links).keep(order, tunnel, signal)
-  if (order.kind === 'fetch-image') return fetchImage(known(executor), order, signal)
-  if (order.kind === 'list-image' || order.kind === 'send-image' || order.kind === 'load-image')
-    return known(images)(order, bytes, signal)
-  return applyVolumeOrder(known(volumes), order, tunnel, bytes, signal)
+  if (command.kind === 'link') return known(links).keep(command, tunnel, signal)
+  if (command.kind === 'fetch-image') return fetchImage(known(executor), command, signal)
+  if (command.kind === 'list-image' || command.kind === 'send-image' || command.kind === 'load-image')
+    return known(images)(command, bytes, signal)
+  return applyVolumeCommand(known(volumes), command, tunnel, bytes, signal)
 }
 
 async function fetchImage(
   executor: Pick<Executor, 'fetchImage'>,
-  { image }: FetchOrder,
+  { image }: FetchCommand,
   signal: AbortSignal,
 ): Promise<void> {
   const missing = await executor.fetchImage?.(image, signal)
@@ -79,6 +79,6 @@ async function fetchImage(
 }
 
 function known<T>(part: T | undefined): T {
-  if (part === undefined) throw unknownOrder()
+  if (part === undefined) throw unknownCommand()
   return part
 }

@@ -1,0 +1,11 @@
+// All commands that the leader gives to nodes, and all notes on their tunnels.
+
+import type { ImageCommand } from './images/commands.ts'
+import type { FetchCommand } from './images/next-image.ts'
+import type { LinkCommand, LinkNote } from './links/commands.ts'
+import type { VolumeCommand, VolumeNote } from './volumes/commands.ts'
+
+/** A node that does not know a command fails it with STREAM_UNKNOWN. */
+export type NodeCommand = VolumeCommand | ImageCommand | FetchCommand | LinkCommand
+
+export type CommandNote = VolumeNote | LinkNote
