@@ -1,4 +1,4 @@
-// What a node reports in its description about failing routes and its memory. The node judges, so a report changes rarely.
+// What a node reports in its description about failing routes and its memory. The node decides, so a report changes rarely.
 
 /** A route whose requests keep getting 5xx, or no answer, at the node's proxy. */
 export interface FailingRoute {

@@ -82,9 +82,9 @@ async function readManifest(directory: string): Promise<LevelManifest> {
   })
 }
 
-async function examine<T>(path: string, judge: (file: Buffer, refuse: (why: string) => CodedError) => T): Promise<T> {
+async function examine<T>(path: string, check: (file: Buffer, refuse: (why: string) => CodedError) => T): Promise<T> {
   try {
-    return judge(await readFile(path), (why) => damagedLevel(path, why))
+    return check(await readFile(path), (why) => damagedLevel(path, why))
   } catch (error) {
     const code = errorCode(error)
     if (code === 'ENOENT') throw damagedLevel(path, 'is missing')

@@ -108,7 +108,7 @@ function isWholeFragment(file: Buffer, at: number): boolean {
   return end !== undefined && levelChecksum(file.subarray(at + HEADER_BYTES - 1, end)) === file.readUInt32LE(at)
 }
 
-/** Judges the bytes from a bad fragment up to the next whole one, or up to the end of the file. */
+/** Checks the bytes from a bad fragment up to the next whole one, or up to the end of the file. */
 function flawBetween(file: Buffer, from: number, to: number): LevelLog['flaw'] {
   const isLast = to === file.length
   for (let at = from; at < to; ) {

@@ -205,7 +205,7 @@ t.test('case 8: events of the engines and of other stacks do not arrive', async 
   t.same(atEngines(api), [])
 })
 
-t.test('case 9: the leader judges a forwarded request by its caller, whatever the client claims', async (t) => {
+t.test('case 9: the leader checks a forwarded request by its caller, whatever the client claims', async (t) => {
   const { leader, follower } = await withUser(t, VIEWER)
   const behind = await ApiCluster.inSwarm()
   setUser(behind, 'ci', ADMIN)
@@ -263,7 +263,7 @@ t.test('a tunnel tells the node who calls; neither a forged caller nor a real on
   t.same(statuses(await speak(leader.socket, smuggled)), [400], 'an engine ends a line at a bare LF')
 })
 
-t.test('each request on a connection is judged, also a pipelined one', async (t) => {
+t.test('each request on a connection is checked, also a pipelined one', async (t) => {
   const api = await withUser(t)
   const requests = [
     head('GET /services'),

@@ -170,7 +170,7 @@ t.test('case 23: an exec is never privileged, and has only known fields', async 
   )
 })
 
-t.test('case 11: an empty, a chunked and a huge body are judged as they would be executed', async (t) => {
+t.test('case 11: an empty, a chunked and a huge body are checked as they would be executed', async (t) => {
   const create = await creator(t)
   const headers = { 'Transfer-Encoding': 'chunked' }
   t.same(await create({}), {})
@@ -190,7 +190,7 @@ t.test('case 11: an empty, a chunked and a huge body are judged as they would be
   t.equal(received.length, 1)
 })
 
-t.test('case 12: a key in another case, or twice, is judged as it is sent on', async (t) => {
+t.test('case 12: a key in another case, or twice, is checked as it is sent on', async (t) => {
   const create = await creator(t)
   t.equal(await create({ raw: '{"pRIVILEGED":true}' }), 403)
   t.equal(await create({ raw: '{"Privileged":false,"\\u0070rivileged":true}' }), 403)

@@ -8,7 +8,7 @@ import type { Role } from '../../src/api/rbac/rights.ts'
 import type { ReleaseJson } from '../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { errorCode } from '../../src/lib/errors.ts'
-import { judgeChange } from '../../src/manager/rbac/judge-change.ts'
+import { authorizeChange } from '../../src/manager/rbac/authorize-change.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { deployerApi, type Extra, FILE, inStack, serviceOf } from '../support/deployer-api.ts'
 import { bind, CASES, EXCEPTIONS, network } from '../support/deployer-cases.ts'
@@ -169,7 +169,9 @@ t.test('a restricted caller writes to the history only what deploy, rollback and
   const allowed = (change: (role: Role) => Change): readonly Role[] =>
     (['viewer', 'operator', 'deployer'] as const).filter((role) => {
       try {
-        return judgeChange(cluster.store, { caller, rights: { role, stacks: ['shop'] } }, change(role)) !== undefined
+        return (
+          authorizeChange(cluster.store, { caller, rights: { role, stacks: ['shop'] } }, change(role)) !== undefined
+        )
       } catch (error) {
         if (errorCode(error) !== 'FORBIDDEN') throw error
         return false

@@ -1,4 +1,4 @@
-// The scheduler keeps its nodes ranked between passes. It must decide as if it judged all nodes in each pass.
+// The scheduler keeps its nodes ranked between passes. It must decide as if it evaluated all nodes in each pass.
 
 import t from 'tap'
 import type { Node, Task } from '../../src/api/objects.ts'
@@ -170,12 +170,12 @@ t.test('in any history, tasks get the nodes, counts and explanations that a look
   t.end()
 })
 
-t.test('a pass judges no node that is unchanged, unless it may get a task', (t) => {
+t.test('a pass evaluates no node that is unchanged, unless it may get a task', (t) => {
   const twins = new Twins(1)
-  const judged = new Set<string>()
+  const evaluated = new Set<string>()
   for (let at = 100; at < 400; at++) {
     const node = aNode(`n${at}`)
-    const get = (): string => judged.add(node.id) && 'ready'
+    const get = (): string => evaluated.add(node.id) && 'ready'
     twins.putNode({ ...node, status: Object.defineProperty({ ...node.status }, 'state', { get }) })
   }
   const place = (serviceId: string): void => {
@@ -183,8 +183,8 @@ t.test('a pass judges no node that is unchanged, unless it may get a task', (t) 
     twins.decided(serviceId, false)
   }
   place('a')
-  judged.clear()
+  evaluated.clear()
   place('b')
-  t.same([...judged].sort(), ['n100', 'n101', 'n102', 'n103'])
+  t.same([...evaluated].sort(), ['n100', 'n101', 'n102', 'n103'])
   t.end()
 })

@@ -77,7 +77,7 @@ class CertificateSimulation {
     this.#store.subscribe((events) => {
       for (const { old, new: next } of events)
         if (old?.kind === 'certificate' && next?.kind === 'certificate' && old.certPem !== next.certPem)
-          this.#judgeReplacement(old, next)
+          this.#checkReplacement(old, next)
     })
     await this.#propose([
       { kind: 'create', object: aCluster({ featureLevel: 8 }) },
@@ -92,7 +92,7 @@ class CertificateSimulation {
     }
     this.#states.clear()
     await this.#clock.advance(2 * DAY_MS)
-    this.#judgeEnd()
+    this.#checkEnd()
     await this.#clock.wait(this.#scope.close(), 1_000)
     return {
       digest: createHash('sha256').update(this.#events.join()).digest('hex').slice(0, 16),
@@ -203,7 +203,7 @@ class CertificateSimulation {
     })
   }
 
-  #judgeReplacement(old: Certificate, next: Certificate): void {
+  #checkReplacement(old: Certificate, next: Certificate): void {
     const host = old.id.slice(HOST_PREFIX.length)
     if (old.issuer === '' || (old.issuer === STAGING && next.issuer !== STAGING)) return
     if (old.expiresMs - this.#clock.wallMs() > 0.36 * LIFE_MS && !this.#unwanted.has(old.certPem))
@@ -212,7 +212,7 @@ class CertificateSimulation {
       this.#fail('staging replaces no trusted certificate', host)
   }
 
-  #judgeEnd(): void {
+  #checkEnd(): void {
     for (const host of HOSTS) {
       const { issuer, expiresMs, certPem } = this.#certificate(host)
       const named =

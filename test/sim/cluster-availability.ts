@@ -133,7 +133,7 @@ function isUnderWay({ updateStatus }: Service): boolean {
 function allowanceFor(task: Task, service: Service, view: StoreView): Allowance | undefined {
   const { spec, rebalance } = service
   const { ContainerSpec, RestartPolicy, Placement } = spec.TaskTemplate ?? {}
-  // Volumes have their own rules and their own judge.
+  // Volumes have their own rules and their own check.
   if (service.jobStatus || ContainerSpec?.Mounts) return undefined
   const tasks = view.tasksOfService(service.id)
   if (isDrained(view, task.nodeId)) {

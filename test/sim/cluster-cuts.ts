@@ -121,8 +121,8 @@ export async function cutWorkersInTurn({ cluster, requests }: Formation, random:
     for (const [at, worker] of workers.entries()) {
       cluster.trace(worker.host, 'is cut off')
       for (const { host } of managers) cluster.network.cut(worker.host, host)
-      const isJudged = () => (at < LOSSES ? isIn('down')(worker) : isSpared(nodeOf(worker)!))
-      await cluster.until(isJudged, NOTICE_MS, `${worker.host} is ${at < LOSSES ? 'down' : 'spared'}`)
+      const isChecked = () => (at < LOSSES ? isIn('down')(worker) : isSpared(nodeOf(worker)!))
+      await cluster.until(isChecked, NOTICE_MS, `${worker.host} is ${at < LOSSES ? 'down' : 'spared'}`)
       await cluster.advance(random.below(1_000))
     }
     cluster.trace(returner.host, 'is connected again')

@@ -1,4 +1,4 @@
-// Judges migrations by their containers, in all three forms: a `pre_start` step, a job and a one-shot service that others wait for. One
+// Checks migrations by their containers, in all three forms: a `pre_start` step, a job and a one-shot service that others wait for. One
 // that has succeeded runs again only for another deployment; no two run at once; and the cluster stops none, also while faults last.
 
 import type { Task } from '../../src/api/objects.ts'

@@ -11,7 +11,7 @@ export interface ClusterProfile {
   readonly damagesWorkers?: true
   /** engines tell of kills for memory and of the output of health checks */
   readonly hasCauses?: true
-  /** A client judges what really serves. Programs listen late or die late, the registry fails, and nodes are drained while all is calm. */
+  /** A client checks what really serves. Programs listen late or die late, the registry fails, and nodes are drained while all is calm. */
   readonly hasClient?: true
   /** With a client, a run may begin with a scenario. This replaces what the seed would choose for it. */
   readonly scenario?: Partial<Scenario>

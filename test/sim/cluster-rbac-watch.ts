@@ -1,4 +1,4 @@
-// Judges what users' requests commit. It knows nothing of the product's rules or records: each transaction begins by creating a marker
+// Checks what users' requests commit. It knows nothing of the product's rules or records: each transaction begins by creating a marker
 // and ends by removing it, so the events between the two are that request's.
 
 import type { Cluster, Service, Stack, User } from '../../src/api/objects.ts'
@@ -116,7 +116,7 @@ export class RbacWatch {
     }
   }
 
-  /** Judges by the rights and exceptions that the store has at the moment of the change. */
+  /** Checks by the rights and exceptions that the store has at the moment of the change. */
   #checkRight({ text, user: caller }: WatchedRequest, { objectKind, old, new: next }: StoreEvent): void {
     if (objectKind === 'audit') return
     const exceeds = (why: string): never => violate('a user stays within his rights', `${text}: ${why}`)

@@ -64,7 +64,7 @@ export class RbacUsers {
     this.#random = random
   }
 
-  /** A user's request often follows the admin's at once, so that it is judged before the admin's change is applied. */
+  /** A user's request often follows the admin's at once, so that it is checked before the admin's change is applied. */
   operate(): void {
     const name = this.#pick(USERS)
     const stack = this.#pick(STACKS)

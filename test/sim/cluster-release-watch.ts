@@ -1,4 +1,4 @@
-// Judges releases by what the pipelines have asked for and what tasks have done. It uses none of the product's code for releases.
+// Checks releases by what the pipelines have asked for and what tasks have done. It uses none of the product's code for releases.
 
 import { dependenciesOf } from '../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'

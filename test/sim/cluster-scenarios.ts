@@ -1,5 +1,5 @@
 // Scenarios: one command at a time on a service that has settled, and time for all its consequences. Random users are too hasty for that.
-// A scenario only sets the stage; the watches of the client judge it, as they judge everything else.
+// A scenario only sets the stage; the watches of the client check it, as they check everything else.
 
 import type { SeededRandom } from '../../src/lib/random.ts'
 import type { Program } from './cluster-programs.ts'

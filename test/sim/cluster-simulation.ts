@@ -32,8 +32,8 @@ import { stallLeader, stallWorker } from './cluster-stall.ts'
 import { ClusterViolation, stackOf } from './cluster-violation.ts'
 import { Waits } from './cluster-waits.ts'
 import { DataAdvice } from './data-advice.ts'
+import { DataChecker } from './data-checker.ts'
 import { DataCommands } from './data-commands.ts'
-import { DataJudge } from './data-judge.ts'
 import { DataOperator } from './data-operator.ts'
 import { type Marks, SimulatedCluster } from './simulated-cluster.ts'
 
@@ -90,7 +90,7 @@ class ClusterSimulation {
   readonly #operator: Operator
   readonly #faults: ClusterFaults
   readonly #rewinds: Rewinds
-  readonly #judge: DataJudge
+  readonly #checker: DataChecker
   readonly #dataOperator: DataOperator
   readonly #advice: DataAdvice
   readonly #machineRandom: SeededRandom
@@ -122,10 +122,10 @@ class ClusterSimulation {
     this.#operator = new Operator(random.fork(), profile, cluster.registry)
     const trace = (host: string, what: string): void => cluster.trace(host, what)
     this.#faults = new ClusterFaults({ clock, random: random.fork(), profile, network, machines, trace })
-    this.#rewinds = new Rewinds(cluster, random.fork(), (view) => this.#judge.rewound(view))
+    this.#rewinds = new Rewinds(cluster, random.fork(), (view) => this.#checker.rewound(view))
     this.#watchDataPlanes()
-    this.#judge = new DataJudge(cluster)
-    const commands = new DataCommands(cluster, this.#judge)
+    this.#checker = new DataChecker(cluster)
+    const commands = new DataCommands(cluster, this.#checker)
     this.#dataOperator = new DataOperator({ cluster, commands, rewinds: this.#rewinds, random: random.fork() })
     this.#advice = new DataAdvice({ ...this.#formation, commands })
     this.#machineRandom = random.fork()
@@ -244,7 +244,7 @@ class ClusterSimulation {
       this.#clocks?.heal()
     }
     if (!losesMajority) return heal()
-    await loseMajority({ ...this.#formation, heal, onRewound: (first) => this.#judge.rewound(first) })
+    await loseMajority({ ...this.#formation, heal, onRewound: (first) => this.#checker.rewound(first) })
   }
 
   async #converge(): Promise<void> {
@@ -259,7 +259,7 @@ class ClusterSimulation {
       const open = [
         ...(cluster.profile.volumeOperationShare > 0 ? this.#advice.follow() : []),
         ...complaints(machines, orphans),
-        ...this.#judge.complaints(),
+        ...this.#checker.complaints(),
         ...this.#guests.complaints(),
         ...(this.#rbacUsers?.watch.complaints() ?? []),
         ...(this.#pipelines?.watch.complaints() ?? []),

@@ -122,7 +122,7 @@ export class DataAdvice {
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
     const hopeless = calmMs >= GIVE_UP_AFTER_MS ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined
     if (!hopeless) return undefined
-    commands.judge.advisedToGiveUp(hopeless)
+    commands.checker.advisedToGiveUp(hopeless)
     return commands.remove(hopeless, true)
   }
 }

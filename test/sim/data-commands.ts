@@ -1,4 +1,4 @@
-// The commands of swarmctl that concern data, through the production control functions. Each tells the judge what the operator has
+// The commands of swarmctl that concern data, through the production control functions. Each tells the checker what the operator has
 // accepted, and counts its outcome.
 
 import type { Node, Volume } from '../../src/api/objects.ts'
@@ -15,7 +15,7 @@ import { replicas } from '../../src/manager/tasks/service-settings.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import type { Operation, OperatorContext } from './cluster-operator.ts'
-import type { DataJudge, Outcomes } from './data-judge.ts'
+import type { DataChecker, Outcomes } from './data-checker.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
 /** Errors after which a command has certainly changed nothing. */
@@ -26,15 +26,15 @@ const LEAVE_WAITS_MS = 30_000
 export class DataCommands {
   /** the answer of the last `volume check` */
   problems: readonly string[] = []
-  readonly judge: DataJudge
+  readonly checker: DataChecker
   readonly #cluster: SimulatedCluster
 
-  constructor(cluster: SimulatedCluster, judge: DataJudge) {
+  constructor(cluster: SimulatedCluster, checker: DataChecker) {
     this.#cluster = cluster
-    this.judge = judge
+    this.checker = checker
   }
 
-  /** @param announce tells the judge of the command when it begins */
+  /** @param announce tells the checker of the command when it begins */
   command(
     verb: string,
     subject: string,
@@ -77,7 +77,7 @@ export class DataCommands {
       'volume move --from-copy',
       `${this.#reference(volume)} ${this.#host(node)}`,
       (context) => recoverVolume(context, volume.id, node),
-      () => this.judge.recovering(volume),
+      () => this.checker.recovering(volume),
     )
   }
 
@@ -86,7 +86,7 @@ export class DataCommands {
       `volume rm${isForced ? ' --force' : ''}`,
       this.#reference(volume),
       (context) => removeVolume(context, volume.id, isForced),
-      () => this.judge.removing(volume, isForced),
+      () => this.checker.removing(volume, isForced),
     )
   }
 
@@ -95,7 +95,7 @@ export class DataCommands {
       'volume use',
       this.#reference(volume),
       (context) => useVolume(context, volume.id),
-      () => this.judge.choosing(volume),
+      () => this.checker.choosing(volume),
     )
   }
 
@@ -119,7 +119,7 @@ export class DataCommands {
       if (this.#cluster.leader()?.manager?.store !== context.view || rewinds !== this.#cluster.rewinds) return
       this.problems = Problems
       for (const problem of Problems) this.#cluster.trace('', `volume check: ${problem}`)
-      this.judge.checked(Problems)
+      this.checker.checked(Problems)
     })
   }
 
@@ -142,7 +142,7 @@ export class DataCommands {
           await updateNode(context, context.sight, id, node.meta.version, { ...node.spec, Role: 'worker' })
         await removeNode(context, id, isForced)
       },
-      () => (isForced ? {} : this.judge.retiring(id)),
+      () => (isForced ? {} : this.checker.retiring(id)),
     )
   }
 
@@ -152,7 +152,7 @@ export class DataCommands {
     return this.command(`swarm leave${isForced ? ' --force' : ''}`, machine.host, async ({ view, clock }) => {
       for (let waitedMs = 0; !isForced && view.get('node', nodeId); waitedMs += LEAVE_POLL_MS) {
         if (this.#cluster.leader()?.manager?.store !== view) throw new CodedError('NO_MANAGER', 'no manager answers')
-        const { done } = this.judge.retiring(nodeId)
+        const { done } = this.checker.retiring(nodeId)
         const holds = volumeHolds(view, nodeId, clock.wallMs())
         if (holds.length === 0) {
           done?.()

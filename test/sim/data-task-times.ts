@@ -1,5 +1,5 @@
 // When each task was given to its node, and when its slot ceased to exist. A node may start a task long after the cluster has moved on,
-// so the judge of data holds against the cluster only what it knew at those times.
+// so the checker of data holds against the cluster only what it knew at those times.
 
 import type { Task } from '../../src/api/objects.ts'
 import { compareTaskStates } from '../../src/api/spec.ts'

@@ -7,7 +7,7 @@ import { muteChannel } from '../../src/manager/control/cluster/channels.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 import type { SendResult } from '../../src/manager/notify/sender.ts'
 import { ANSWER_MS, type Attempt, DELIVERED, NotifiedCluster } from './notified-cluster.ts'
-import { CALM_MS, NotifyJudge, NotifyViolation, type Spell } from './notify-judge.ts'
+import { CALM_MS, NotifyChecker, NotifyViolation, type Spell } from './notify-checker.ts'
 
 export interface NotifySimulationResult {
   readonly digest: string
@@ -39,7 +39,7 @@ class NotifySimulation {
   readonly #cluster: NotifiedCluster
   readonly #options: Options
   readonly #spells = new Map<string, Spell[]>()
-  readonly #judges = new Map(Object.keys(FILTERS).map((name) => [name, new NotifyJudge(name, this.#spells)]))
+  readonly #checkers = new Map(Object.keys(FILTERS).map((name) => [name, new NotifyChecker(name, this.#spells)]))
   /** by channel: no request may come before this time */
   readonly #quietUntilMs = new Map<string, number>()
   readonly #events: string[] = []
@@ -51,7 +51,7 @@ class NotifySimulation {
   constructor(options: Options) {
     this.#options = options
     this.#cluster = new NotifiedCluster(options.seed)
-    this.#cluster.receiver = (attempt) => this.#judged(() => this.#receive(attempt)) ?? DELIVERED
+    this.#cluster.receiver = (attempt) => this.#checked(() => this.#receive(attempt)) ?? DELIVERED
   }
 
   async run(): Promise<NotifySimulationResult> {
@@ -150,10 +150,10 @@ class NotifySimulation {
     this.#killsLeader = false
     await clock.advance(Math.max(clock.nowMs(), this.#failsUntilMs, ...this.#quietUntilMs.values()) - clock.nowMs())
     await clock.advance(CALM_MS)
-    this.#judged(() => {
-      for (const [name, judge] of this.#judges) {
+    this.#checked(() => {
+      for (const [name, checker] of this.#checkers) {
         const expected = [...problems].filter(([, problem]) => FILTERS[name]!(problem))
-        judge.atRest(new Map(expected.map(([key, { Severity }]) => [key, Severity])))
+        checker.atRest(new Map(expected.map(([key, { Severity }]) => [key, Severity])))
       }
       const beats = attempts.filter(({ channel, atMs }) => channel === 'alive' && atMs > clock.nowMs() - 10 * MINUTE_MS)
       if (Math.abs(beats.length - 10) > 1)
@@ -165,16 +165,16 @@ class NotifySimulation {
     const { clock, random } = this.#cluster
     if (!byLeaderWithQuorum) throw new NotifyViolation('a leader without a quorum sends nothing', channel)
     if (atMs < (this.#quietUntilMs.get(channel) ?? 0)) throw new NotifyViolation('a muted channel is quiet', channel)
-    const judge = this.#judges.get(channel)
+    const checker = this.#checkers.get(channel)
     const fails = atMs < this.#failsUntilMs
     const arrives = !fails || random.below(3) === 0
-    if (judge && arrives) {
+    if (checker && arrives) {
       const parsed = JSON.parse(body) as AlertmanagerBody
       this.#trace(`${channel} gets ${parsed.alerts.map(({ status, labels }) => `${labels.service} ${status}`).join()}`)
-      this.#mark(`a message with ${judge.arrives(parsed, atMs)}`)
-      if (fails) judge.doubt()
-    } else judge?.misses()
-    if (judge && this.#killsLeader) {
+      this.#mark(`a message with ${checker.arrives(parsed, atMs)}`)
+      if (fails) checker.doubt()
+    } else checker?.misses()
+    if (checker && this.#killsLeader) {
       this.#killsLeader = false
       clock.setTimer(random.below(ANSWER_MS + 30), () => this.#elect())
     }
@@ -191,9 +191,9 @@ class NotifySimulation {
   #doubtRecent(): void {
     const { attempts, clock, isBusy } = this.#cluster
     const sinceMs = clock.nowMs() - (isBusy ? 2 * MINUTE_MS : ANSWER_MS + 100)
-    for (const [name, judge] of this.#judges) {
-      if (attempts.some(({ channel, atMs }) => channel === name && atMs >= sinceMs)) judge.doubt()
-      else if (this.#cluster.channel(name).alerts.some(({ state }) => state !== 'told')) judge.misses()
+    for (const [name, checker] of this.#checkers) {
+      if (attempts.some(({ channel, atMs }) => channel === name && atMs >= sinceMs)) checker.doubt()
+      else if (this.#cluster.channel(name).alerts.some(({ state }) => state !== 'told')) checker.misses()
     }
   }
 
@@ -215,7 +215,7 @@ class NotifySimulation {
     return this.#cluster.clock.advance(this.#cluster.random.below(mostMs))
   }
 
-  #judged<T>(check: () => T): T | undefined {
+  #checked<T>(check: () => T): T | undefined {
     try {
       return check()
     } catch (error) {

@@ -41,7 +41,7 @@ export async function simulatePaths(options: {
       .filter(({ isOn, peer }) => isOn && peer.answersProbes)
       .flatMap((node) => SERVICES.map((service) => ({ node, service, chosen: paths.chosen(node, service) })))
 
-  const judge = (): void => {
+  const checker = (): void => {
     for (const { node, service, chosen } of views()) {
       const all = endpoints.filter(({ serviceId }) => serviceId === service)
       const hasChoice = all.some((one) => paths.works(node, one))
@@ -95,7 +95,7 @@ export async function simulatePaths(options: {
     paths.setDead(one, dies)
   }
 
-  /** None of these stops traffic, so the judgement holds all the time. */
+  /** None of these stops traffic, so the check holds all the time. */
   const disturb = async (): Promise<void> => {
     const node = pick(nodes)
     const [kind, durationMs] = [pick(['stands still', 'restarts', 'is paused'] as const), random.below(30_000)]
@@ -123,7 +123,7 @@ export async function simulatePaths(options: {
     await clock.advance(random.below(2_000))
     pick([obstruct, clear, switchPower, switchTask])()
     await watchFor(BYPASS_MS, () => {})
-    judge()
+    checker()
     if (random.float() >= 0.3) continue
     await watchFor(BYPASS_MS, () => {})
     await disturb()

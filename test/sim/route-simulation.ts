@@ -103,7 +103,7 @@ export async function simulateRoutes(options: {
   const judge = (isSettled: boolean): void => {
     for (const [id, { worker, level }] of workers) {
       const heard = worker.heardOf('sites').flatMap(({ set }) => set)
-      for (const site of heard) judgeSite(site, id, level)
+      for (const site of heard) checkSite(site, id, level)
       if (!isSettled) continue
       const last = new Map(heard.map(({ host, routes }) => [host, routes[0]?.steps.map(({ kind }) => kind).join()]))
       const isNew = Math.min(level, store.cluster()!.featureLevel) >= 8
@@ -139,7 +139,7 @@ export async function simulateRoutes(options: {
   return { digest, failure, lastEvents: failure ? events : [], virtualMs: Math.round(clock.nowMs()) }
 }
 
-function judgeSite({ host, routes }: Site, nodeId: string, level: number): void {
+function checkSite({ host, routes }: Site, nodeId: string, level: number): void {
   for (const { steps } of routes) {
     const isGuarded = steps.some(
       (step) =>

@@ -31,7 +31,7 @@ import type { StoreEvent, Transaction } from '../../src/manager/store/types.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 import { ClusterViolation } from './cluster-violation.ts'
-import { type Circumstances, type Ledger, ScheduleJudge, timeOf } from './schedule-judge.ts'
+import { type Circumstances, type Ledger, ScheduleChecker, timeOf } from './schedule-checker.ts'
 import { expectedDueTimes, PLANS, type Plan, ZONES } from './schedule-oracle.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
@@ -79,7 +79,7 @@ class ScheduleSimulation {
   readonly #options: Options
   readonly #events: string[] = []
   readonly #marks: Record<string, number> = {}
-  readonly #judges = new Map<string, ScheduleJudge>()
+  readonly #checkers = new Map<string, ScheduleChecker>()
   readonly #dueTimes = new Map<string, readonly number[]>()
   /** by task: what its container does or did; `exits` is undefined once it has ended */
   readonly #containers = new Map<string, { job: string; state: TaskState; exits?: { cancel(): void } | undefined }>()
@@ -103,17 +103,17 @@ class ScheduleSimulation {
       { kind: 'create', object: aNode('n1', { description }) },
     ])
     this.#store.subscribe((events) => {
-      if (this.#leader) for (const event of events) this.#judged(() => this.#observe(event))
+      if (this.#leader) for (const event of events) this.#checked(() => this.#observe(event))
     })
     await this.#elect()
     for (let at = 0; at <= this.#options.seed % 4; at++) await this.#create(`job${at}`)
     while (clock.nowMs() < YEAR_MS && !this.#failure) {
       await clock.advance(MINUTE_MS + this.#random.float() * 4 * DAY_MS)
-      await this.#operate(this.#pick([...this.#judges.keys()]))
+      await this.#operate(this.#pick([...this.#checkers.keys()]))
     }
     const endMs = clock.wallMs()
     await clock.advance(3 * DAY_MS)
-    for (const judge of this.#judges.values()) this.#judged(() => judge.atEnd(endMs))
+    for (const checker of this.#checkers.values()) this.#checked(() => checker.atEnd(endMs))
     await this.#depose()
     return {
       digest: createHash('sha256').update(this.#events.join()).digest('hex').slice(0, 16),
@@ -126,9 +126,9 @@ class ScheduleSimulation {
 
   async #operate(job: string): Promise<void> {
     const clock = this.#clock
-    const judge = this.#judges.get(job)!
+    const checker = this.#checkers.get(job)!
     const untilDue = async (offsetMs: number): Promise<void> => {
-      const dueMs = judge.ledger.dueTimes.find((one) => one > clock.wallMs() + MINUTE_MS) ?? 0
+      const dueMs = checker.ledger.dueTimes.find((one) => one > clock.wallMs() + MINUTE_MS) ?? 0
       await clock.advance(Math.max(0, dueMs - clock.wallMs() + offsetMs))
     }
     const operations: Readonly<Record<string, () => Promise<unknown>>> = {
@@ -158,7 +158,7 @@ class ScheduleSimulation {
         if (this.#backup) return this.#restore(this.#backup)
         this.#backup = {
           objects: allObjects(this.#store),
-          ledgers: [...this.#judges.values()].map((one) => one.ledger),
+          ledgers: [...this.#checkers.values()].map((one) => one.ledger),
         }
       },
       'a deployment': () => this.#deploy(job, { 'com.example.version': this.#random.id() }),
@@ -171,14 +171,14 @@ class ScheduleSimulation {
         const text = `CRON_TZ=${zone} ${plan.text}`
         if (this.#job(job).spec.Labels?.[LABEL] === text) return
         await this.#deploy(job, { [LABEL]: text })
-        judge.restart(this.#expected(plan, zone), judge.ledger.sinceMs === undefined, this.#now())
+        checker.restart(this.#expected(plan, zone), checker.ledger.sinceMs === undefined, this.#now())
       },
       'a pause': async () => {
         await this.#request((context) => pauseJob(context, job, 'ann'))
-        judge.restart(judge.ledger.dueTimes, true, this.#now())
+        checker.restart(checker.ledger.dueTimes, true, this.#now())
         await clock.advance(this.#random.float() * 2 * DAY_MS)
         await this.#request((context) => resumeJob(context, job))
-        judge.restart(judge.ledger.dueTimes, false, this.#now())
+        checker.restart(checker.ledger.dueTimes, false, this.#now())
       },
       'a run by hand just before a due time': async () => {
         await untilDue(-this.#random.below(10_000))
@@ -203,11 +203,11 @@ class ScheduleSimulation {
     }
     const Mode = this.#pick<NonNullable<ServiceSpec['Mode']>>([{ ReplicatedJob: {} }, { GlobalJob: {} }])
     this.#trace(`${Name}: ${JSON.stringify({ ...Labels, Mode })}`)
-    const judge = new ScheduleJudge(Name, catchUp === 'one')
-    this.#judges.set(Name, judge)
+    const checker = new ScheduleChecker(Name, catchUp === 'one')
+    this.#checkers.set(Name, checker)
     const spec = { Name, Labels, Mode, TaskTemplate: { ContainerSpec: { Image: 'job' } } }
     await this.#request((context) => createService(context, spec, ''))
-    judge.restart(this.#expected(plan, zone), false, this.#now())
+    checker.restart(this.#expected(plan, zone), false, this.#now())
   }
 
   #deploy(service: string, labels: Readonly<Record<string, string>>): Promise<unknown> {
@@ -235,11 +235,11 @@ class ScheduleSimulation {
     this.#store.restore(this.#store.index + 1, objects)
     this.#times.restoredMs = this.#clock.wallMs() + MINUTE_MS
     this.#times.calmSinceMs = this.#times.restoredMs
-    const restored = [...this.#judges].map(([name, judge]) => ({ name, judge, old: this.#job(name) }))
+    const restored = [...this.#checkers].map(([name, checker]) => ({ name, checker, old: this.#job(name) }))
     for (const transaction of newHistory(this.#store, this.#random.id())) this.#apply(transaction)
-    for (const [at, { name, judge, old }] of restored.entries()) {
-      judge.ledger = ledgers[at]!
-      this.#judged(() => judge.onChange(old, this.#job(name), this.#now()))
+    for (const [at, { name, checker, old }] of restored.entries()) {
+      checker.ledger = ledgers[at]!
+      this.#checked(() => checker.onChange(old, this.#job(name), this.#now()))
     }
     this.#backup = undefined
     await this.#elect()
@@ -285,13 +285,13 @@ class ScheduleSimulation {
     for (const controller of [new ScheduleController(CLOCK_CHECK_MS), ...ofTasks])
       leader.spawn('loop', (signal) => new KeyedLoop({ ...options, controller }).run({ signal }))
     this.#clock.setTimer(2_000, () => {
-      for (const task of this.#store.list('task')) this.#judged(() => this.#work(task))
+      for (const task of this.#store.list('task')) this.#checked(() => this.#work(task))
     })
   }
 
   #observe({ old, new: next }: StoreEvent): void {
     if (next?.kind === 'task') {
-      this.#judges.get(next.serviceName)!.onActivity(this.#clock.wallMs())
+      this.#checkers.get(next.serviceName)!.onActivity(this.#clock.wallMs())
       const differs = ({ jobIteration, specVersion }: Task): boolean =>
         jobIteration === next.jobIteration && specVersion !== next.specVersion
       if (!old && this.#store.tasksOfService(next.serviceId).some(differs))
@@ -305,7 +305,7 @@ class ScheduleSimulation {
       const due = run.dueMs === undefined ? '' : `, due ${timeOf(run.dueMs)}`
       this.#mark(`run ${run.outcome ?? 'started'}`, `${name} ${run.number}${due} ×${run.times ?? 1}`)
     }
-    this.#judges.get(name)!.onChange(old, next, this.#now())
+    this.#checkers.get(name)!.onChange(old, next, this.#now())
     const tasks = this.#store.tasksOfService(next.id).filter(({ desiredState }) => desiredState !== 'remove')
     if (tasks.length > MAX_TASKS) throw new ClusterViolation('convergence', `${name} has ${tasks.length} tasks`)
   }
@@ -316,7 +316,7 @@ class ScheduleSimulation {
     if (!this.#leader || isTerminal(status.state) || ['new', 'pending'].includes(status.state)) return
     const isWanted = desiredState === 'complete' || desiredState === 'ready'
     if (!this.#containers.has(id) && desiredState === 'complete') {
-      this.#judges.get(job)!.onContainerStart(id)
+      this.#checkers.get(job)!.onContainerStart(id)
       const lastsMs = this.#random.below(12) === 0 ? this.#random.below(16 * HOUR_MS) : this.#random.below(MINUTE_MS)
       const end = this.#random.below(5) === 0 ? 'failed' : 'complete'
       if (lastsMs > HANG_MS) this.#expectHang(task)
@@ -339,7 +339,7 @@ class ScheduleSimulation {
     const [leader, errorMs, startMs] = [this.#leader, this.#clockErrorMs, this.#clock.wallMs()]
     const look = (): void => {
       const nowMs = this.#clock.wallMs()
-      const { sinceMs = nowMs, dueTimes } = this.#judges.get(serviceName)!.ledger
+      const { sinceMs = nowMs, dueTimes } = this.#checkers.get(serviceName)!.ledger
       const isUndisturbed =
         leader === this.#leader &&
         errorMs === this.#clockErrorMs &&
@@ -359,7 +359,7 @@ class ScheduleSimulation {
       if (!jobProblem(this.#store, job, nowMs)?.Summary.endsWith('does not end'))
         throw new ClusterViolation('a hanging job is listed', `task ${id} of ${serviceName}`)
     }
-    this.#clock.setTimer(HANG_MS, () => this.#judged(look))
+    this.#clock.setTimer(HANG_MS, () => this.#checked(look))
   }
 
   #end(id: string, state: TaskState): void {
@@ -367,7 +367,7 @@ class ScheduleSimulation {
     if (!exits) return
     exits.cancel()
     this.#containers.set(id, { job, state })
-    this.#judges.get(job)!.onContainerEnd(id, state === 'complete')
+    this.#checkers.get(job)!.onContainerEnd(id, state === 'complete')
     const task = this.#store.get('task', id)
     if (task) this.#work(task)
   }
@@ -403,7 +403,7 @@ class ScheduleSimulation {
     return { nowMs, ...this.#times }
   }
 
-  #judged(check: () => void): void {
+  #checked(check: () => void): void {
     try {
       check()
     } catch (error) {

@@ -84,7 +84,7 @@ class UsageRun {
     const { clock, network } = this.world
     for (const machine of this.#machines) {
       machine.aheadMs = this.#pick([0, 0, 7_000, -5 * HOUR_MS])
-      machine.onWrite = (bytes) => this.#judgeWrite(machine, bytes)
+      machine.onWrite = (bytes) => this.#checkWrite(machine, bytes)
       machine.start()
     }
     for (let count = 0; count < 3; count++) await this.#createService()
@@ -97,8 +97,8 @@ class UsageRun {
     for (const machine of this.#machines) if (!machine.isUp) this.#start(machine)
     await clock.advance(CALM_MS)
     const { index } = this.world.store
-    await this.#judgePresent(true)
-    await this.#judgeHistory()
+    await this.#checkPresent(true)
+    await this.#checkHistory()
     await clock.advance(2 * SAMPLE_MS)
     hold(this.world.store.index === index, 'samples stay out of Raft', `${index} became ${this.world.store.index}`)
     for (const machine of this.#machines) await machine.stop()
@@ -120,9 +120,9 @@ class UsageRun {
       startTask,
       () => this.#createService(),
       () => this.#changeService(),
-      () => this.#judgePresent(false),
-      () => this.#judgePresent(false),
-      () => this.#judgeRights(),
+      () => this.#checkPresent(false),
+      () => this.#checkPresent(false),
+      () => this.#checkRights(),
       action('a task crashes', () =>
         machine
           .living()
@@ -217,7 +217,7 @@ class UsageRun {
     return this.world.clock.wait(answers, NODE_MS + 100, 'the answers')
   }
 
-  async #judgePresent(isCalm: boolean): Promise<void> {
+  async #checkPresent(isCalm: boolean): Promise<void> {
     const { store } = this.world
     const living = (): string => this.#machines.flatMap((one) => one.living().map(({ task }) => task.id)).join()
     const [before, index] = [living(), store.index]
@@ -244,7 +244,7 @@ class UsageRun {
   }
 
   /** The history has no more than was used, and lacks only the last sample of each task and the times without swarmd. */
-  async #judgeHistory(): Promise<void> {
+  async #checkHistory(): Promise<void> {
     const { clock } = this.world
     const askedMs = clock.nowMs()
     const [services, stacks, , nodes] = await this.#askAll(ADMIN, 24 * HOUR_MS)
@@ -271,7 +271,7 @@ class UsageRun {
     }
   }
 
-  async #judgeRights(): Promise<void> {
+  async #checkRights(): Promise<void> {
     const own = this.world.store.servicesOfStack('shop').map(({ id }) => id)
     const [services, stacks, , nodes] = await this.#askAll(VIEWER, HOUR_MS)
     const detail = JSON.stringify([own, services!.Rows.map(({ ID }) => ID), stacks!.Rows.map(({ ID }) => ID)])
@@ -282,7 +282,7 @@ class UsageRun {
       hold(Series!.TaskPeakMemoryBytes <= mostBytes, 'a user stays within his rights', `the peak of ${Name}`)
   }
 
-  #judgeWrite(machine: UsageMachine, bytes: Uint8Array): void {
+  #checkWrite(machine: UsageMachine, bytes: Uint8Array): void {
     const runs = [...machine.runs.values()]
     const recent = runs.filter(
       ({ endMs = Infinity }) => endMs > this.world.clock.nowMs() - 2 * SAMPLE_MS - this.#downMs(machine),

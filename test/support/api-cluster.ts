@@ -53,7 +53,7 @@ export class ApiCluster implements ClusterAccess {
   /** runs before each proposal is applied, to simulate another client */
   beforeApply: () => void = () => {}
   probes: (nodeId: string, request: ProbeRequest) => Promise<ProbeAnswer> = async () => ({ results: [] })
-  /** whether services get their specs as soon as a release is stored; nothing judges them later */
+  /** whether services get their specs as soon as a release is stored; nothing evaluates them later */
   appliesReleases = true
   /** the managers' answer, if this node is a worker */
   ownHolds: () => Promise<readonly HoldJson[]> = async () => []

@@ -11,7 +11,7 @@ import { setAside } from '../../lib/set-aside.ts'
 
 export interface MirroredFile {
   readonly path: string
-  /** Judges a text without a checksum, which an older version or a person has written. */
+  /** Checks a text without a checksum, which an older version or a person has written. */
   isValid(text: string): boolean
 }
 

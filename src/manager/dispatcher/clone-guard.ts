@@ -72,7 +72,7 @@ export class CloneGuard {
   }
 
   /** Admits the applicant, at once if nothing speaks against it, or closes its connection. */
-  judge(applicant: Applicant, mayWait = true): void {
+  evaluate(applicant: Applicant, mayWait = true): void {
     const { view, sessions, liveness, clock } = this.#options
     const { nodeId, connection, runId, address } = applicant
     const node = view.get('node', nodeId)
@@ -88,7 +88,10 @@ export class CloneGuard {
     else if (node.clone?.address === address) this.#refuse(applicant)
     // The first machine may be on its way to this leader. A manager has looked for its first machine itself.
     else if (mayWait && !node.manager && liveness.isExpected(nodeId))
-      this.#waiting.set(connection, { applicant, timer: clock.setTimer(ANSWER_MS, () => this.#judgeAgain(applicant)) })
+      this.#waiting.set(connection, {
+        applicant,
+        timer: clock.setTimer(ANSWER_MS, () => this.#evaluateAgain(applicant)),
+      })
     else this.#admit(applicant)
   }
 
@@ -110,7 +113,7 @@ export class CloneGuard {
     this.#endWait(connection)
     if (this.#holders.get(nodeId)?.connection === connection) this.#holders.delete(nodeId)
     for (const { applicant, call } of [...this.#waiting.values()])
-      if (call?.holder.connection === connection) this.#judgeAgain(applicant)
+      if (call?.holder.connection === connection) this.#evaluateAgain(applicant)
   }
 
   /** A clone of the node runs at this address. */
@@ -143,7 +146,7 @@ export class CloneGuard {
       this.#endWait(applicant.connection)
       if (call.startedMs.has(holder.connection)) applicant.connection.close(SESSION_CLOSE.expired, 'no answer came')
       else if (this.#holders.get(holder.nodeId) === holder) this.#admit(applicant)
-      else this.judge(applicant, false)
+      else this.evaluate(applicant, false)
     })
     this.#waiting.set(applicant.connection, { applicant, timer, call })
     // The wait must not bring down a node that has a new address.
@@ -158,9 +161,9 @@ export class CloneGuard {
     }
   }
 
-  #judgeAgain(applicant: Applicant): void {
+  #evaluateAgain(applicant: Applicant): void {
     this.#endWait(applicant.connection)
-    this.judge(applicant, false)
+    this.evaluate(applicant, false)
   }
 
   #endWait(connection: Connection): void {

@@ -235,7 +235,7 @@ export class Dispatcher {
   }
 
   #sweep(): void {
-    // taken first, so that the watch has judged each node whose time is over by then
+    // taken first, so that the watch has evaluated each node whose time is over by then
     const nowMs = this.#clock.nowMs()
     this.#watch.look()
     this.clocks.look()
@@ -283,7 +283,7 @@ export class Dispatcher {
     const register = (): void =>
       handle(() => {
         if (hello && !session)
-          this.#clones.judge({ nodeId, connection, runId: hello.runId, address: addressOr(hello.address), admit })
+          this.#clones.evaluate({ nodeId, connection, runId: hello.runId, address: addressOr(hello.address), admit })
       })
     const receive = (message: WorkerMessage): void => {
       if (message.kind === 'hello') {

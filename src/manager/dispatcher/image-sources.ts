@@ -144,7 +144,7 @@ function isWanted({ desiredState, status }: Task): boolean {
   return TASK_STATES[desiredState] <= TASK_STATES.complete && TASK_STATES[status.state] <= TASK_STATES.running
 }
 
-// Decides from which containers a service may get its image while the registry is down. The registry cannot judge the login then, so
+// Decides from which containers a service may get its image while the registry is down. The registry cannot check the login then, so
 // only what this login has run before counts.
 
 /** The tasks with a container of the image: the service's own, and those of its stack with the same login. The newest comes first. */

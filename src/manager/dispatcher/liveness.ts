@@ -177,7 +177,7 @@ export class Liveness {
       return isLate && !this.#planned.has(id) ? id : []
     })
     const nodes = this.#deadlines.size
-    return this.#brake.judge({ due, late, nodes, leastLosses, returnMs: returnMs(periodMs) }, nowMs)
+    return this.#brake.evaluate({ due, late, nodes, leastLosses, returnMs: returnMs(periodMs) }, nowMs)
   }
 
   /** Nodes whose deadline has passed, sorted. Each is returned once. */

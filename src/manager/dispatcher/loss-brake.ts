@@ -8,7 +8,7 @@
 const SHARE = 0.1
 const WINDOW_MS = 60_000
 const SPARED_MS = 120_000
-/** More than the time between two calls of `judge`, so that the rate does not depend on it. */
+/** More than the time between two calls of `evaluate`, so that the rate does not depend on it. */
 const CATCH_UP_MS = 1_000
 
 export interface Silence {
@@ -57,7 +57,7 @@ export class LossBrake {
   }
 
   /** Afterwards, the due nodes that it does not spare are down. */
-  judge({ due, late, nodes, leastLosses, returnMs }: Silence, nowMs: number): Verdict {
+  evaluate({ due, late, nodes, leastLosses, returnMs }: Silence, nowMs: number): Verdict {
     if (this.#spared.size === 0) this.#nodes = nodes
     const losses = Math.max(leastLosses, Math.floor(SHARE * this.#nodes))
     const fresh = due.filter((nodeId) => !this.#spared.has(nodeId)).sort()

@@ -10,10 +10,10 @@ import { awaitsTurn, dismiss } from './handover.ts'
 import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { stepUpdate } from './update.ts'
-import { judgeUpdate } from './update-failures.ts'
+import { evaluateUpdate } from './update-failures.ts'
 
 export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void {
-  if (judgeUpdate(plan, tasks) === 'stop') return
+  if (evaluateUpdate(plan, tasks) === 'stop') return
   const slots = new Map(slotsOf(tasks, true).map((slot) => [slot.nodeId, slot]))
   const constraints = constraintsOf(plan.service.spec.TaskTemplate?.Placement?.Constraints)
   const standing: StandingSlot[] = []

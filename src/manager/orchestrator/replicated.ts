@@ -9,11 +9,11 @@ import { stepDrain } from './drain-turns.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { stepUpdate } from './update.ts'
-import { judgeUpdate } from './update-failures.ts'
+import { evaluateUpdate } from './update-failures.ts'
 
 export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): void {
   const slots = slotsOf(tasks, false)
-  if (judgeUpdate(plan, tasks) === 'stop') return
+  if (evaluateUpdate(plan, tasks) === 'stop') return
   const standing: StandingSlot[] = []
   const vacant: Slot[] = []
   for (const slot of slots) {

@@ -28,7 +28,7 @@ export function hasFailed(task: Task): boolean {
 }
 
 /** @returns 'stop' if the update was paused or rolled back; the caller must then make no other changes in this pass */
-export function judgeUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | 'stop' {
+export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | 'stop' {
   const { service } = plan
   const before = progressOf(service)
   const settings = currentUpdateSettings(service)

@@ -1,4 +1,4 @@
-// The updater: begins an update, shows what it waits for, and ends it. update-step.ts replaces the tasks, and update-failures.ts judges
+// The updater: begins an update, shows what it waits for, and ends it. update-step.ts replaces the tasks, and update-failures.ts evaluates
 // them. All its state is in the store, so that a new leader continues where the old leader stopped. A task that an update
 // created stores the update's id and the time at which the task settled. A task settles when the updater sees for the
 // first time that it runs or has ended. The service stores which tasks have failed and when the last slot was done.

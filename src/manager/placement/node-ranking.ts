@@ -39,7 +39,7 @@ export class NodeRanking {
     this.#filters = filters
     this.#spread = spread
     for (const info of nodes.values()) {
-      const entry = this.#judge(info)
+      const entry = this.#evaluate(info)
       this.#note(entry)
       if (!entry.refusing) this.#groupOf(entry).push(entry)
     }
@@ -73,7 +73,7 @@ export class NodeRanking {
   #rankAgain(nodeId: string): void {
     const old = this.#entries.get(nodeId)
     const info = this.#nodes.get(nodeId)
-    const entry = info && this.#judge(info)
+    const entry = info && this.#evaluate(info)
     if (old && entry && isSame(old, entry)) return
     if (old) this.#forget(old)
     if (entry) this.#note(entry)
@@ -82,7 +82,7 @@ export class NodeRanking {
     group.splice(position(group, entry), 0, entry)
   }
 
-  #judge(info: NodeInfo): Entry {
+  #evaluate(info: NodeInfo): Entry {
     const refusing = firstRefusing(this.#filters, info)
     const group = this.#spread.length === 0 ? '' : JSON.stringify(this.#spread.map((valueFor) => valueFor(info)))
     return { info, id: info.node.id, active: info.active, cutPeers: info.cutPeers, refusing, group }

@@ -32,18 +32,18 @@ export function* findProblems(view: StoreView, facts: ProblemFacts): Steps<reado
 }
 
 /**
- * The list, with the totals above it. Jobs count in no total. The store may change between two steps: each service is judged in one.
+ * The list, with the totals above it. Jobs count in no total. The store may change between two steps: each service is evaluated in one.
  * @param stacks leaves out all that belongs to none of them, except the lack of a leader
  */
 export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): Steps<StatusJson> {
   const { nowMs, onsets } = facts
   const services = stacks ? stacks.flatMap((stack) => view.servicesOfStack(stack)) : view.list('service')
-  const judged = yield* judge(view, services, facts)
-  const { counts } = judged
+  const evaluated = yield* evaluate(view, services, facts)
+  const { counts } = evaluated
   const nodes = view.list('node')
   // An outdated store would show tasks as late that only wait for a leader, and problems that have ended.
   const found = facts.hasLeader
-    ? problemsOf(view, facts, judged).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
+    ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
   return {
     Problems: firstOfEachKey(found)
@@ -58,16 +58,16 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   }
 }
 
-interface Judged {
+interface Evaluated {
   readonly counts: ReplicaCount[]
   readonly ofReplicas: ProblemJson[]
   readonly ofJobs: ProblemJson[]
   readonly ofUpdates: ProblemJson[]
 }
 
-function* judge(view: StoreView, services: readonly Service[], facts: ProblemFacts): Steps<Judged> {
+function* evaluate(view: StoreView, services: readonly Service[], facts: ProblemFacts): Steps<Evaluated> {
   const { nowMs, hasLeader } = facts
-  const judged: Judged = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [] }
+  const evaluated: Evaluated = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [] }
   const note = (list: ProblemJson[], find: () => ProblemJson | undefined): void => {
     const problem = hasLeader && find()
     if (problem) list.push(problem)
@@ -75,22 +75,22 @@ function* judge(view: StoreView, services: readonly Service[], facts: ProblemFac
   for (const { id } of services) {
     yield
     const service = view.get('service', id)
-    if (service && runsAsJob(service)) note(judged.ofJobs, () => jobProblem(view, service, nowMs))
+    if (service && runsAsJob(service)) note(evaluated.ofJobs, () => jobProblem(view, service, nowMs))
     else if (service) {
       const count = replicaCount(view, service, nowMs)
-      judged.counts.push(count)
-      note(judged.ofReplicas, () => serviceProblem(view, count, facts))
-      note(judged.ofUpdates, () => updateProblem(view, service, nowMs))
+      evaluated.counts.push(count)
+      note(evaluated.ofReplicas, () => serviceProblem(view, count, facts))
+      note(evaluated.ofUpdates, () => updateProblem(view, service, nowMs))
     }
   }
-  return judged
+  return evaluated
 }
 
 /** One fault may show in several ways, which share a key. The way that says most about it comes first. */
 function problemsOf(
   view: StoreView,
   facts: ProblemFacts,
-  { ofReplicas, ofJobs, ofUpdates }: Judged,
+  { ofReplicas, ofJobs, ofUpdates }: Evaluated,
 ): readonly ProblemJson[] {
   const { nowMs } = facts
   return [

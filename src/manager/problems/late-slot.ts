@@ -16,7 +16,7 @@ import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, mayRun } from '../tasks/slots.ts'
 import { failureText } from './failure-text.ts'
-import type { JudgedSlot } from './slot-conditions.ts'
+import type { EvaluatedSlot } from './slot-conditions.ts'
 
 export interface LateSlot {
   readonly since: string
@@ -32,7 +32,7 @@ export const STARTING_TIMEOUT_MS = 5 * 60_000
 export function lateSlot(
   view: StoreView,
   service: Service,
-  slot: JudgedSlot,
+  slot: EvaluatedSlot,
   nowMs: number,
   isStillListed = false,
 ): LateSlot | undefined {
@@ -66,7 +66,7 @@ function firstAttempt(view: StoreView, task: Task): Task {
 }
 
 /** A new attempt does not mend a slot whose restarts were used up, until it serves. */
-function hadGivenUp(service: Service, { tasks }: JudgedSlot, before: Task | undefined): boolean {
+function hadGivenUp(service: Service, { tasks }: EvaluatedSlot, before: Task | undefined): boolean {
   if (before?.status.state !== 'failed' && before?.status.state !== 'rejected') return false
   const isRestarted = tasks.some(({ origin }) => origin?.kind === 'restart' && origin.predecessorId === before.id)
   return !isRestarted && !shouldRestart(service, before, tasks)

@@ -10,7 +10,7 @@ import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas, restartSettings } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isLive } from '../tasks/slots.ts'
-import { type CrashLoop, isLoop, isShortLived, type JudgedSlot, slotConditions } from './slot-conditions.ts'
+import { type CrashLoop, type EvaluatedSlot, isLoop, isShortLived, slotConditions } from './slot-conditions.ts'
 
 export interface ReplicaCount {
   readonly service: Service
@@ -19,14 +19,14 @@ export interface ReplicaCount {
   /** slots that run and are in no crash loop */
   readonly steady: number
   /** slots in which no task serves */
-  readonly lacking: readonly JudgedSlot[]
+  readonly lacking: readonly EvaluatedSlot[]
   readonly loops: readonly CrashLoop[]
 }
 
 export function replicaCount(view: StoreView, service: Service, nowMs: number): ReplicaCount {
   const byNode = isGlobal(service.spec)
   const loops: CrashLoop[] = []
-  const lacking: JudgedSlot[] = []
+  const lacking: EvaluatedSlot[] = []
   let [running, steady, finished] = [0, 0, 0]
   for (const slot of slotConditions(view, service, nowMs)) {
     const { task, tasks, serving } = slot

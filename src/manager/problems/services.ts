@@ -15,7 +15,7 @@ import { loopText } from './failure-text.ts'
 import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
-import { type CrashLoop, isShortLived, type JudgedSlot } from './slot-conditions.ts'
+import { type CrashLoop, type EvaluatedSlot, isShortLived } from './slot-conditions.ts'
 
 const AT_ONCE_MS = 5_000
 const AFTER_EXIT_0 =
@@ -60,7 +60,7 @@ export function oldestLoop(loops: readonly CrashLoop[]): CrashLoop | undefined {
   return oldest(loops.map((loop) => ({ loop, since: loop.series.since })))?.loop
 }
 
-function placeOf({ task }: JudgedSlot): string {
+function placeOf({ task }: EvaluatedSlot): string {
   return String(task.slot || task.nodeId)
 }
 

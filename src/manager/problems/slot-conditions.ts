@@ -10,11 +10,11 @@ import type { StoreView } from '../store/types.ts'
 import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown } from '../tasks/slots.ts'
 
-export type JudgedSlot = SlotCondition<Task> & { readonly tasks: readonly Task[] }
-export type CrashLoop = Extract<JudgedSlot, { readonly kind: 'failing' }>
+export type EvaluatedSlot = SlotCondition<Task> & { readonly tasks: readonly Task[] }
+export type CrashLoop = Extract<EvaluatedSlot, { readonly kind: 'failing' }>
 
 /** Leaves out slots that are being removed, and the earlier runs of a job. */
-export function slotConditions(view: StoreView, service: Service, nowMs: number): readonly JudgedSlot[] {
+export function slotConditions(view: StoreView, service: Service, nowMs: number): readonly EvaluatedSlot[] {
   const sight = { nowMs, isNodeDown: (id: string) => isDown(view.get('node', id)) }
   return slotTasks(view, service).map((tasks) => Object.assign(slotCondition(tasks, sight), { tasks }))
 }
@@ -25,7 +25,7 @@ export function servingCount(view: StoreView, service: Service): number {
   return slotTasks(view, service).filter((tasks) => tasks.some(isReached)).length
 }
 
-export function isLoop(slot: JudgedSlot): slot is CrashLoop {
+export function isLoop(slot: EvaluatedSlot): slot is CrashLoop {
   return slot.kind === 'failing'
 }
 

@@ -6,11 +6,11 @@ import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
-import { judgeChange } from './judge-change.ts'
+import { authorizeChange } from './authorize-change.ts'
 import { rightsOf } from './rights-of.ts'
 
 /**
- * Judges each transaction by the rights that the caller has at that moment. The store refuses it if those rights, the stack's exceptions
+ * Checks each transaction by the rights that the caller has at that moment. The store refuses it if those rights, the stack's exceptions
  * or an object to remove change before it is applied.
  * @param view the whole store
  */
@@ -18,13 +18,16 @@ export function guardedProposer(proposer: Proposer, view: StoreView, caller: Cal
   return {
     propose: async (transaction: Transaction): Promise<number> => {
       const rights = rightsOf(view, caller, clock.wallMs())
-      const stacks = new Set(transaction.flatMap((change) => judgeChange(view, { caller, rights }, change) ?? []))
-      const judgedBy = [
+      const stacks = new Set(transaction.flatMap((change) => authorizeChange(view, { caller, rights }, change) ?? []))
+      const authorizedBy = [
         ...sourcesOfRights(view, caller),
         ...[...stacks].map((stack) => view.byName('stack', stack)),
         ...transaction.map((change) => (change.kind === 'remove' ? view.get(change.objectKind, change.id) : undefined)),
       ]
-      return proposer.propose([...judgedBy.flatMap((object) => (object ? [unchanged(object)] : [])), ...transaction])
+      return proposer.propose([
+        ...authorizedBy.flatMap((object) => (object ? [unchanged(object)] : [])),
+        ...transaction,
+      ])
     },
   }
 }

@@ -7,7 +7,7 @@ import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
 import { forbidden, isLocking, scopeOf } from './rules/violation.ts'
 
 /**
- * Call this before a caller who is no admin runs a command in the task. It judges the task's own spec, which may be older than its service's.
+ * Call this before a caller who is no admin runs a command in the task. It checks the task's own spec, which may be older than its service's.
  * @param view the whole store
  * @throws {CodedError} FORBIDDEN if the task reaches its node or another stack
  */

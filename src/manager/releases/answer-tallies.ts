@@ -13,7 +13,7 @@ export interface AnswerTally {
 
 const OF_STORE = new WeakMap<StoreView, Map<string, AnswerTally>>()
 
-/** By `tallyKey`. `AnswerWatch` writes them, and the judge of releases reads them. */
+/** By `tallyKey`. `AnswerWatch` writes them, and the release controller reads them. */
 export function answerTallies(store: StoreView): Map<string, AnswerTally> {
   const tallies = OF_STORE.get(store) ?? new Map<string, AnswerTally>()
   OF_STORE.set(store, tallies)

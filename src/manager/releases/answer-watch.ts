@@ -22,7 +22,7 @@ export interface AnswerWatchOptions {
   readonly log: Log
 }
 
-/** The old tasks are judged by this time before the release too, because the first of them stop at once. */
+/** The old tasks are evaluated by this time before the release too, because the first of them stop at once. */
 const BASELINE_MS = 300_000
 /** A release does not wait longer for a proxy that is slow to read its log. */
 const CATCH_UP_MS = 15_000

@@ -9,8 +9,8 @@ import { type Decision, NOTHING, type ReconcileContext } from '../loop/controlle
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { startAutomaticRollback } from './automatic-rollback.ts'
+import { evaluateSteps, lateStep, overtakingChange, type Sight } from './evaluate-steps.ts'
 import { releasedServices } from './history.ts'
-import { judgedSteps, lateStep, overtakingChange, type Sight } from './judged-steps.ts'
 import { overtaken, replaced } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
 import { partialRelease } from './partial-release.ts'
@@ -41,8 +41,8 @@ export function applyRelease(
   const change = overtakingChange(sight, release.steps)
   if (change && !outlastsChange(sight)) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
 
-  const judged = judgedSteps(sight, watches, nowMs)
-  const next = nextSteps(sight, judged.steps, context)
+  const evaluated = evaluateSteps(sight, watches, nowMs)
+  const next = nextSteps(sight, evaluated.steps, context)
   const deadlineMs =
     release.timeoutMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), release.timeoutMs, context) : Infinity
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
@@ -66,7 +66,7 @@ export function applyRelease(
   if (change && state === 'live') return stored(overtaken({ ...release, steps }, change, nowMs))
   if (state !== release.state || isLate || (part && part !== release.reason))
     return stored(ended({ ...release, steps }, state, nowMs, part))
-  const lookMs = Math.min(judged.nextLookMs, deadlineMs)
+  const lookMs = Math.min(evaluated.nextLookMs, deadlineMs)
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }

@@ -10,7 +10,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { withStepRecord } from '../audit/step-record.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
-import { type Asker, judgeRemoval } from '../rbac/judge-change.ts'
+import { type Asker, authorizeRemoval } from '../rbac/authorize-change.ts'
 import { checkUnused, requireUnused } from '../specs/in-use.ts'
 import { objectsOf, specsOfReleases } from '../specs/release-needs.ts'
 import type { StackObject } from '../store/assumed-view.ts'
@@ -87,7 +87,7 @@ export function nextRemovals(
 }
 
 function requireRemovable(view: StoreView, asker: Asker, object: StackObject): void {
-  if (asker.rights.role !== 'admin') judgeRemoval(view, asker, object)
+  if (asker.rights.role !== 'admin') authorizeRemoval(view, asker, object)
   if (object.kind === 'network') checkUnused(view, object, new Set())
   else requireUnused(view, object)
 }

@@ -25,9 +25,9 @@ export function allowedIncrease(view: StoreView, release: Release, step: Release
 }
 
 export function errorGate({ old, new: fresh }: Pick<AnswerTally, 'old' | 'new'>, allowed: number): ErrorVerdict {
-  const notJudged = (why: string): ErrorVerdict => ({ kind: 'not-judged', reason: `5xx answers not judged: ${why}` })
+  const notEvaluated = (why: string): ErrorVerdict => ({ kind: 'not-judged', reason: `5xx answers not judged: ${why}` })
   if (Math.min(old.requests, fresh.requests) < MIN_REQUESTS)
-    return notJudged(
+    return notEvaluated(
       `too few requests (${fresh.requests} to new tasks, ${old.requests} to old ones; both need ${MIN_REQUESTS})`,
     )
   const increase = shareOf(fresh) - shareOf(old)
@@ -35,7 +35,7 @@ export function errorGate({ old, new: fresh }: Pick<AnswerTally, 'old' | 'new'>,
   const figures = `${fresh.errors} of ${fresh.requests} requests to new tasks got 5xx, and ${old.errors} of ${old.requests} to old ones`
   const pooled = (old.errors + fresh.errors) / (old.requests + fresh.requests)
   const standardError = Math.sqrt(pooled * (1 - pooled) * (1 / old.requests + 1 / fresh.requests))
-  if (increase < MIN_DEVIATIONS * standardError) return notJudged(`too few requests to rule out chance (${figures})`)
+  if (increase < MIN_DEVIATIONS * standardError) return notEvaluated(`too few requests to rule out chance (${figures})`)
   return { kind: 'failed', reason: `${figures}: more than ${SERVICE.max5xxIncrease.label}=${allowed} allows` }
 }
 

@@ -1,4 +1,4 @@
-// Judges a step of a release by what the clients of its service get, beyond the states of its tasks.
+// Evaluates a step of a release by what the clients of its service get, beyond the states of its tasks.
 
 import { listenWarning } from '../../api/listening.ts'
 import type { Release, Service } from '../../api/objects.ts'
@@ -20,7 +20,7 @@ export interface GateSight {
 }
 
 /**
- * The step's next state; undefined if the states of the tasks decide it. A step that is `applied` must be judged again without an event.
+ * The step's next state; undefined if the states of the tasks decide it. A step that is `applied` must be evaluated again without an event.
  * The reason of a step that is `done` is a warning.
  */
 export function gatedStep(step: ReleaseStep, sight: GateSight): ReleaseStep | undefined {

@@ -5,8 +5,8 @@ import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Transaction } from '../store/types.ts'
+import { inState, type Sight } from './evaluate-steps.ts'
 import { revisionsIn } from './history.ts'
-import { inState, type Sight } from './judged-steps.ts'
 import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
 import { removalOrder } from './removal-order.ts'
@@ -23,18 +23,18 @@ export interface NextSteps {
   readonly held: ReadonlySet<string>
 }
 
-export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context: ReconcileContext): NextSteps {
+export function nextSteps(sight: Sight, evaluated: readonly ReleaseStep[], context: ReconcileContext): NextSteps {
   const { view, release, services } = sight
   const transactions: Transaction[] = []
   const [held, refused] = [new Set<string>(), new Set<string>()]
-  if (!judged.some(isWaiting)) return { steps: judged, transactions, held }
+  if (!evaluated.some(isWaiting)) return { steps: evaluated, transactions, held }
   const revisions = revisionsIn(view, release)
-  const order = removalOrder(sight, judged, (name) =>
+  const order = removalOrder(sight, evaluated, (name) =>
     isRestoring(release.cause) ? undefined : revisions.get(name)?.spec,
   )
-  const failed = judged.filter(({ state }) => state === 'failed')
+  const failed = evaluated.filter(({ state }) => state === 'failed')
 
-  const steps = judged.map((step): ReleaseStep => {
+  const steps = evaluated.map((step): ReleaseStep => {
     if (!isWaiting(step) || order.yields(step)) return step
     // An unchanged service holds no step back. But if it has failed, a `pre_start` job would wait for it until its timeout.
     const awaited = awaitedByPreStart(view, step)
@@ -67,7 +67,7 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
   })
 
   // Those that wait for a step that has just failed must say so before the release ends.
-  const hasNewFailure = steps.some(({ state }, at) => state === 'failed' && judged[at]?.state !== 'failed')
+  const hasNewFailure = steps.some(({ state }, at) => state === 'failed' && evaluated[at]?.state !== 'failed')
   if (hasNewFailure && transactions.length === 0 && held.size > 0) return nextSteps(sight, steps, context)
 
   // A step that is refused may need a port or a route that another one is about to give up.

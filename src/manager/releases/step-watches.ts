@@ -1,4 +1,4 @@
-// Judges the services of releases as a waiting swarmctl does, with the same code and texts. A new leader begins to watch anew, which can
+// Evaluates the services of releases as a waiting swarmctl does, with the same code and texts. A new leader begins to watch anew, which can
 // only delay a verdict.
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
@@ -49,7 +49,7 @@ export class StepWatches {
     return watched !== undefined
   }
 
-  /** @returns a function that judges one step at this moment, and says when to ask again without an event */
+  /** @returns a function that evaluates one step at this moment, and says when to ask again without an event */
   at(
     view: StoreView,
     release: Release,

@@ -11,7 +11,7 @@ import { assert } from '../../lib/errors.ts'
 import { integerOf } from '../../lib/exact-json.ts'
 import { withStepRecord } from '../audit/step-record.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { judgeChange } from '../rbac/judge-change.ts'
+import { authorizeChange } from '../rbac/authorize-change.ts'
 import { rightsOf } from '../rbac/rights-of.ts'
 import { visibleView } from '../rbac/scoped-view.ts'
 import { isSameSpec } from '../rbac/update-of.ts'
@@ -69,7 +69,7 @@ export function stepWrite(
     })
   }
   if (release.asker && rights.role !== 'admin')
-    for (const change of transaction) judgeChange(view, { caller: release.asker.caller, rights }, change)
+    for (const change of transaction) authorizeChange(view, { caller: release.asker.caller, rights }, change)
   const withdrawn = current && !revision ? withdrawnMigrations(view, current) : []
   // An overtaken release must change nothing more.
   return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn], context)

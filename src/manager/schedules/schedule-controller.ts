@@ -117,10 +117,10 @@ function concerns(view: StoreView, service: Service): boolean {
 /** @returns `service` itself if nothing changes */
 function decided(view: StoreView, service: Service, schedule: Schedule | undefined, times: Times): Service {
   const { nowMs } = times
-  if (!schedule) return withRunJudged(view, switchedOff(service), times)
+  if (!schedule) return withRunEvaluated(view, switchedOff(service), times)
   if (!service.schedule) return withKey(view, withSchedule(view, service, service), schedule, nowMs)
-  const judged = withRunJudged(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), times)
-  return settleDueTimes(judged, schedule, { nowMs, isBusy: hasWorkingTask(view, service) })
+  const evaluated = withRunEvaluated(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), times)
+  return settleDueTimes(evaluated, schedule, { nowMs, isBusy: hasWorkingTask(view, service) })
 }
 
 /**
@@ -158,7 +158,7 @@ function timeLimitMs(view: StoreView, service: Service): number | undefined {
   return scheduleOf(view, asJob(service).spec)?.timeoutMs
 }
 
-function withRunJudged(view: StoreView, service: Service, times: Times): Service {
+function withRunEvaluated(view: StoreView, service: Service, times: Times): Service {
   const { nowMs, reportedMs } = times
   const open = openRun(service)
   if (!open) return service

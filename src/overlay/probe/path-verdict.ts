@@ -1,4 +1,4 @@
-// Judges the path to one peer by the last probes. Pure. It counts probes, not time, so a stall of this process condemns nobody.
+// Evaluates the path to one peer by the last probes. Pure. It counts probes, not time, so a stall of this process condemns nobody.
 
 export interface PathVerdict {
   /** For each of the last probes, oldest first: the largest packet that came back; 0: none; WHOLE: that of the tunnel's MTU. */

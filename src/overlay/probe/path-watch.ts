@@ -39,7 +39,7 @@ export type Channel = 'probe' | 'encrypted-probe' | 'notice'
 export interface PathWatchOptions {
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
-  /** false: nothing can be sent now, so nothing is judged. Asked only while there are peers. */
+  /** false: nothing can be sent now, so nothing is evaluated. Asked only while there are peers. */
   readonly canSend: () => boolean
   readonly send: (peer: Peer, channel: Channel, datagram: Buffer) => void
   readonly onFindings: (findings: Findings) => void
@@ -156,7 +156,7 @@ export class PathWatch {
     const nowMs = this.#options.clock.nowMs()
     const isRound = !this.#isHurried || nowMs >= this.#roundAtMs
     if (isRound) this.#roundAtMs = nowMs + untilMultipleMs(nowMs, ROUND_MS)
-    const suspects = this.#judgeUnanswered()
+    const suspects = this.#evaluateUnanswered()
     if (this.#isOutdated) this.#survey()
     const isAble = this.#peers.length > 0 && this.#options.canSend()
     if (isAble) {
@@ -168,16 +168,16 @@ export class PathWatch {
   }
 
   /** Returns the numbers of the peers of which others should hear. */
-  #judgeUnanswered(): readonly number[] {
+  #evaluateUnanswered(): readonly number[] {
     const suspects = new Set<number>()
     for (const [watched, bytes] of [...this.#open]) {
-      this.#judge(watched, bytes)
+      this.#evaluate(watched, bytes)
       if (SUSPECT_AFTER.has(watched.verdict.recent.length)) suspects.add(watched.path.peer.number)
     }
     return this.#peers.length > PEERS_PER_ROUND ? [...suspects] : []
   }
 
-  #judge(watched: Watched, returnedBytes: number): void {
+  #evaluate(watched: Watched, returnedBytes: number): void {
     const nowMs = this.#options.clock.nowMs()
     const before = watched.verdict
     const verdict = afterProbe(before, returnedBytes)
@@ -245,7 +245,7 @@ export class PathWatch {
       return
     }
     const { isBroken } = watched.verdict
-    this.#judge(watched, WHOLE)
+    this.#evaluate(watched, WHOLE)
     if (isBroken) this.#publish()
   }
 

@@ -1,4 +1,4 @@
-// Counts the answers of one service's tasks in a proxy's access log, while the leader judges a release by them.
+// Counts the answers of one service's tasks in a proxy's access log, while the leader evaluates a release by them.
 
 import { type AnswerQuery, type Answers, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
 import { sleep } from '../../lib/clock.ts'

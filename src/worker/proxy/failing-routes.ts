@@ -25,7 +25,7 @@ export interface Silence {
 }
 
 export const ROUTE_LOOK_MS = 10_000
-/** A route is judged by its last minute, or by its last requests if it has few. */
+/** A route is evaluated by its last minute, or by its last requests if it has few. */
 const WINDOW = { ms: 60_000, requests: 50, maxMs: 15 * 60_000 } as const
 /** Five periods span more than 30 s. Fewer errors are enough if no request has succeeded between them. */
 const FAILING = { share: 0.2, errors: 10, periods: 5 } as const

@@ -64,15 +64,15 @@ export class RequestCounter {
   async run(signal: AbortSignal, isScraped = true): Promise<void> {
     const { clock, log } = this.#options
     const startMs = clock.wallMs()
-    let judgedMs = clock.nowMs()
+    let evaluatedMs = clock.nowMs()
     while (!signal.aborted) {
       const problem = await this.#round(startMs, signal).then(() => '', errorMessage)
       if (problem && problem !== this.#problem)
         log.warn({ reason: problem }, 'could not count the requests of the proxy')
       this.#problem = problem
-      if (!isScraped || clock.nowMs() - judgedMs >= ROUTE_LOOK_MS) {
-        judgedMs = clock.nowMs()
-        this.#failing.observe(this.counts, judgedMs, clock.wallMs())
+      if (!isScraped || clock.nowMs() - evaluatedMs >= ROUTE_LOOK_MS) {
+        evaluatedMs = clock.nowMs()
+        this.#failing.observe(this.counts, evaluatedMs, clock.wallMs())
       }
       await sleep(clock, isScraped ? POLL_MS : ROUTE_LOOK_MS, signal)
     }

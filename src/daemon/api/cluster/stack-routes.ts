@@ -7,7 +7,7 @@ import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { withRelease } from '../../../manager/control/stacks/release-plan.ts'
 import { planStackDeployment } from '../../../manager/control/stacks/stack-plan.ts'
-import { judgePlan } from '../../../manager/rbac/judge-plan.ts'
+import { authorizePlan } from '../../../manager/rbac/authorize-plan.ts'
 import { surplusObjects } from '../../../manager/releases/clean-up.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { type Call, decodeJson, sendJson } from '../http/call.ts'
@@ -42,7 +42,7 @@ export function stackRoutes(): readonly Route[] {
 function sendPlan(call: Call, view: StoreView, stack: string): void {
   const wanted = decodeJson(call, wantedStackDecoder)
   const plan = planStackDeployment(view, stack, wanted)
-  if (call.rights.role !== 'admin') judgePlan(view, call, wanted, plan.Actions)
+  if (call.rights.role !== 'admin') authorizePlan(view, call, wanted, plan.Actions)
   const surplus = stack !== ANY_STACK &&
     hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
   sendJson(call, 200, { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus })

@@ -9,8 +9,8 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { invalidArgument, managerRefusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { type Asker, authorizeRemoval, authorizeWanted } from '../../rbac/authorize-change.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
-import { type Asker, judgeRemoval, judgeWanted } from '../../rbac/judge-change.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { releasedServices, revisionsIn } from '../../releases/history.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
@@ -96,14 +96,14 @@ export function checkSteps(
   const isRestricted = asker.rights.role !== 'admin'
   for (const { service: name, action, runsPreStart } of steps.filter((step) => step.action !== 'keep')) {
     const [current, spec] = [services.get(name), byName.get(name)]
-    if (action === 'remove' && current && isRestricted) judgeRemoval(whole, asker, current)
+    if (action === 'remove' && current && isRestricted) authorizeRemoval(whole, asker, current)
     if (!spec) continue
     naming(current, name, () => {
       referenceChecks(current ? whole : view, spec)
       if (current) requireSameMode(current, spec)
       if (runsPreStart) checkPreStart(whole, spec, current)
     })
-    if (isRestricted) judgeWanted(whole, asker, { kind: 'service', spec }, current)
+    if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current)
   }
 }
 

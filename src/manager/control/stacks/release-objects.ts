@@ -15,7 +15,7 @@ import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { withReferences } from '../../../planner/plan-stack.ts'
-import { judgeChange } from '../../rbac/judge-change.ts'
+import { authorizeChange } from '../../rbac/authorize-change.ts'
 import { visibleView, wholeView } from '../../rbac/scoped-view.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import { type StackObject, withNewObjects } from '../../store/assumed-view.ts'
@@ -118,7 +118,7 @@ async function tryOut(
   const view = visibleView(trial.view, rights)
   const propose = (transaction: Transaction): Promise<number> => {
     for (const change of transaction) {
-      if (rights.role !== 'admin') judgeChange(trial.view, asker, change)
+      if (rights.role !== 'admin') authorizeChange(trial.view, asker, change)
       if (change.kind === 'create') trial.add(change.object as StackObject)
     }
     return Promise.resolve(view.index)

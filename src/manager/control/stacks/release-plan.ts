@@ -11,7 +11,7 @@ import type { PlannedAction, StackPlan, WantedStack } from '../../../api/stack-p
 import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
 import { groupBy } from '../../../lib/group-by.ts'
 import { isScheduled } from '../../cron/schedule-of.ts'
-import { wantedObjects } from '../../rbac/judge-plan.ts'
+import { wantedObjects } from '../../rbac/authorize-plan.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { isSameSpec } from '../../rbac/update-of.ts'
 import { releasedServices } from '../../releases/history.ts'

@@ -11,7 +11,7 @@ import type { CleanedObject } from '../../../api/releases/records.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import type { Asker } from '../../rbac/judge-change.ts'
+import type { Asker } from '../../rbac/authorize-change.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { isSameSpec } from '../../rbac/update-of.ts'
 import { cleanUpOf, isWaiting, nextRemovals } from '../../releases/clean-up.ts'
@@ -99,7 +99,7 @@ export async function rollBackRelease(
     throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${stack}`)
   const isRepeated = view.get('release', context.objectId) !== undefined
   if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
-  const judged: Asker = { caller, rights: rightsFor('rollback', rights) }
+  const asker: Asker = { caller, rights: rightsFor('rollback', rights) }
   const stored = await store(context, caller, stack, (now): Wish => {
     const history = now.releasesOf(stack)
     const target = rollbackTarget(now, history, request.Number)
@@ -111,7 +111,7 @@ export async function rollBackRelease(
     const contents = [...revisionsIn(now, target).values()]
     checkSteps(
       now,
-      judged,
+      asker,
       stack,
       steps,
       contents.map(({ spec }) => spec),
@@ -159,7 +159,7 @@ async function store(
     if (changes)
       return nextTransaction(
         view,
-        judgedAtOnce(view, recordOf(view, stack, changes, random.id()), moment.nowMs),
+        evaluatedAtOnce(view, recordOf(view, stack, changes, random.id()), moment.nowMs),
         moment,
       )
     const wanted = wish(view)
@@ -171,7 +171,7 @@ async function store(
   return result
 }
 
-function judgedAtOnce(view: StoreView, draft: Draft, nowMs: number): Draft {
+function evaluatedAtOnce(view: StoreView, draft: Draft, nowMs: number): Draft {
   const whole = wholeView(view)
   if (partialRelease(whole, draft.stack)) return draft
   if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service, nowMs)))

@@ -1,4 +1,4 @@
-// `swarmctl stack allow` and `disallow`. Neither touches a service: the rules judge only what a deployer does next.
+// `swarmctl stack allow` and `disallow`. Neither touches a service: the rules evaluate only what a deployer does next.
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Stack } from '../../../api/objects.ts'

@@ -15,7 +15,7 @@ import { roomHolders } from '../../diagnosis/why-room.ts'
 import { restText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { loopText } from '../../problems/failure-text.ts'
-import { isLoop, type JudgedSlot, slotConditions } from '../../problems/slot-conditions.ts'
+import { type EvaluatedSlot, isLoop, slotConditions } from '../../problems/slot-conditions.ts'
 import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { shouldRestart } from '../../tasks/restart-policy.ts'
@@ -88,7 +88,7 @@ export function whyService(
   }
 }
 
-function nowText(service: Service, tasks: readonly Task[], slots: readonly JudgedSlot[]): string {
+function nowText(service: Service, tasks: readonly Task[], slots: readonly EvaluatedSlot[]): string {
   const running = slots.filter(({ serving }) => serving).length
   const { updateStatus } = service
   const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
@@ -128,14 +128,14 @@ function rebalancing(view: StoreView, service: Service, nowMs: number): readonly
   return [[`it is being rebalanced as ${Cause}: ${Done} of ${Planned} tasks moved`, ...moves, ...waits].join('; ')]
 }
 
-function loops(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+function loops(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   return few(slots.filter(isLoop), (loop) => {
     const now = loop.recoversAtMs === undefined ? '' : '; its new task has not run for long yet'
     return `${slotName(view, loop.task)} keeps failing (${loop.series.times} times in a row): ${loopText(loop)}${now}`
   })
 }
 
-function restarting(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+function restarting(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   const restarted = slots.filter(
     ({ task, serving }) =>
       !serving && isLive(task) && task.status.state !== 'running' && task.origin?.kind === 'restart',
@@ -144,12 +144,12 @@ function restarting(view: StoreView, slots: readonly JudgedSlot[]): readonly str
 }
 
 /** A failure needs no advice once a later task serves. */
-function hints(slots: readonly JudgedSlot[]): ReadonlySet<string> {
+function hints(slots: readonly EvaluatedSlot[]): ReadonlySet<string> {
   const open = slots.filter(({ serving, ended }) => ended && (!serving || isOlder(serving, ended)))
   return new Set(open.flatMap(({ ended }) => failureHint(ended) ?? []))
 }
 
-function unready(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+function unready(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   const tasks = slots.map(({ task }) => task).filter((task) => isRunning(task) && task.status.isNotReady)
   return few(
     tasks,
@@ -157,7 +157,7 @@ function unready(view: StoreView, slots: readonly JudgedSlot[]): readonly string
   )
 }
 
-function draining(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+function draining(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
   const tasks = slots
     .flatMap(({ serving }) => serving ?? [])
     .filter(({ nodeId }) => view.get('node', nodeId)?.spec.Availability === 'drain')
@@ -171,9 +171,9 @@ function unchecked(view: StoreView, tasks: readonly Task[]): readonly string[] {
 }
 
 /** Slots whose tasks are not restarted any more. */
-function resting(view: StoreView, service: Service, slots: readonly JudgedSlot[]): readonly string[] {
+function resting(view: StoreView, service: Service, slots: readonly EvaluatedSlot[]): readonly string[] {
   if (isJob(service.spec)) return []
-  const rests = ({ task, tasks, serving }: JudgedSlot) =>
+  const rests = ({ task, tasks, serving }: EvaluatedSlot) =>
     !serving && hasEnded(task) && !shouldRestart(service, task, tasks)
   return few(slots.filter(rests), ({ task }) => {
     const error = errorOf(task)

@@ -44,10 +44,10 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
 }
 
 function dirtyText(view: StoreView, service: Service, tasks: readonly Task[]): string {
-  const judge = new DirtyTasks(storedObject(view, service))
+  const dirtyTasks = new DirtyTasks(storedObject(view, service))
   const live = tasks.filter((task) => isLive(task) && !isBeforeTurn(task))
   const dirty = live.filter((task) =>
-    judge.has(storedObject(view, task), wholeView(view).get('node', task.nodeId)),
+    dirtyTasks.has(storedObject(view, task), wholeView(view).get('node', task.nodeId)),
   ).length
   return `${dirty} of ${live.length} tasks have an older version of the spec`
 }

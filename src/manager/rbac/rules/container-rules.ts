@@ -3,7 +3,7 @@
 import { builtPrefix, mayNameBuiltImage } from '../../../api/images/built-image.ts'
 import type { ContainerSpec, Labels, Privileges } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { ANY, type Fields, only } from './judge-fields.ts'
+import { ANY, type Fields, only } from './check-fields.ts'
 import { mountViolations } from './mount-rules.ts'
 import { stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'

@@ -3,13 +3,13 @@
 import type { Driver, Labels, MountSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
-import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
+import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import type { Scope, Violation } from './violation.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 
-/** volume-rules.ts judges the names of volumes. */
+/** volume-rules.ts checks the names of volumes. */
 const MOUNT: Fields<MountSpec> = {
   Type: (type) =>
     ['bind', 'volume', 'tmpfs'].includes(type) ? [] : [{ rule: 'bind-mount', does: `has a mount of type ${type}` }],
@@ -48,7 +48,7 @@ export function mountViolations(mount: MountSpec, scope: Scope): readonly Violat
   return [
     ...(mount.Type === 'bind' ? bindViolations(mount, scope) : []),
     ...driverViolations(mount),
-    ...judgeFields(MOUNT, mount, scope),
+    ...checkFields(MOUNT, mount, scope),
   ]
 }
 
@@ -77,7 +77,7 @@ export function isRemote({ Name, Options: { type = '', o = '' } = {} }: Driver =
   return (Name || 'local') === 'local' && NETWORK_FILE_SYSTEM.test(type) && !/bind|\{\{/.test(o)
 }
 
-/** A template could expand to a value that was never judged. */
+/** A template could expand to a value that was never checked. */
 function volumeLabelViolations(labels: Labels, scope: Scope): readonly Violation[] {
   const { [STACK_LABEL]: stack = scope.stack } = labels
   const templated = Object.entries(labels).filter(

@@ -1,4 +1,4 @@
-// The names that a template can expand to. Only plain fields can be judged: Go's functions and the service's labels can give any text.
+// The names that a template can expand to. Only plain fields can be checked: Go's functions and the service's labels can give any text.
 
 import type { ServiceSpec } from '../../../api/spec.ts'
 

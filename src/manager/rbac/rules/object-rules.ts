@@ -5,7 +5,7 @@ import { PROXY } from '../../../api/settings/proxy.ts'
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../../api/spec.ts'
 import { VERSION_OF_LABEL } from '../../../api/stack-plan.ts'
 import { containsCidr, parseCidr } from '../../../lib/cidr.ts'
-import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
+import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { nameViolations, ownsName, stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
@@ -40,7 +40,7 @@ const NETWORK: Fields<NetworkSpec> = {
   Scope: ANY,
 }
 
-/** A template reads only the secrets and configs of the task that mounts it, and those are judged. */
+/** A template reads only the secrets and configs of the task that mounts it, and those are checked. */
 const CONFIG: Fields<ConfigSpec> = {
   Name: ANY,
   Labels: ANY,
@@ -54,13 +54,13 @@ const SECRET: Fields<SecretSpec> = {
 }
 
 export function networkViolations(spec: NetworkSpec, scope: Scope): readonly Violation[] {
-  return [...nameViolations(spec, scope), ...judgeFields(NETWORK, spec, scope)]
+  return [...nameViolations(spec, scope), ...checkFields(NETWORK, spec, scope)]
 }
 
 export function payloadViolations(kind: 'secret' | 'config', spec: SecretSpec, scope: Scope): readonly Violation[] {
   return [
     ...nameViolations(spec, scope),
-    ...judgeFields(kind === 'secret' ? SECRET : CONFIG, spec, scope),
+    ...checkFields(kind === 'secret' ? SECRET : CONFIG, spec, scope),
     ...settingViolations(kind, spec.Labels ?? {}),
     ...versionViolations(kind, spec, scope),
   ]

@@ -3,8 +3,8 @@
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { preStartSteps } from '../../../api/hooks/pre-start.ts'
 import type { Driver, ServiceSpec, TaskSpec, UpdateConfig } from '../../../api/spec.ts'
+import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { CONTAINER, imageViolations } from './container-rules.ts'
-import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { ATTACHMENT, isNeighbour, sharedNetworkViolations } from './network-rules.ts'
 import { portViolations } from './port-rules.ts'
@@ -74,7 +74,7 @@ const SERVICE: Fields<ServiceSpec> = {
 export function serviceViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
   return [
     ...nameViolations(spec, scope),
-    ...judgeFields(SERVICE, spec, scope),
+    ...checkFields(SERVICE, spec, scope),
     ...preStartSteps(spec.Labels).flatMap(({ image }) => (image === undefined ? [] : imageViolations(image, scope))),
     ...portViolations(spec, scope),
     ...volumeViolations(spec, scope),

@@ -47,7 +47,7 @@ export interface Violation {
   readonly advice?: string | undefined
 }
 
-/** What the rules judge an object against. */
+/** What the rules check an object against. */
 export interface Scope {
   /** the whole store, with the objects of other stacks */
   readonly view: StoreView

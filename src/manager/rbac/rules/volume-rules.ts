@@ -1,4 +1,4 @@
-// Whose data a named volume holds. The engine gives a container whichever volume has the name, so the name is all that can be judged.
+// Whose data a named volume holds. The engine gives a container whichever volume has the name, so the name is all that can be checked.
 
 import { namedVolumes } from '../../../api/kinds/groups.ts'
 import type { Service, Volume } from '../../../api/objects.ts'

@@ -1,4 +1,4 @@
-// One line for each service of a release. The leader judges the services; swarmctl only adds the numbers of their tasks.
+// One line for each service of a release. The leader evaluates the services; swarmctl only adds the numbers of their tasks.
 
 import type { ServiceJson } from '../../../../api/docker-json.ts'
 import type { ReleaseJson, ReleaseStepJson } from '../../../../api/releases/json.ts'

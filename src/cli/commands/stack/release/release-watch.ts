@@ -1,4 +1,4 @@
-// Waits for releases. The leader applies them and judges them, so this class only reads.
+// Waits for releases. The leader applies them and evaluates them, so this class only reads.
 
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
 import { sleep } from '../../../../lib/clock.ts'

@@ -1,4 +1,4 @@
-// What a webhook's receiver may expect, judged only by the messages that arrive and by when each problem really was there.
+// What a webhook's receiver may expect, checked only against the messages that arrive and when each problem really was there.
 
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 
@@ -21,7 +21,7 @@ export class NotifyViolation extends Error {
   }
 }
 
-export class NotifyJudge {
+export class NotifyChecker {
   readonly #channel: string
   readonly #spells: ReadonlyMap<string, readonly Spell[]>
   /** the severity of each problem that the receiver believes in */

@@ -1,5 +1,5 @@
 // Checks the five rules of docs/reference/volumes.md at each start of a container and after each change, also after a restore or a forced cluster.
-// It judges from the contents of the disks, the operator's commands and what users are told; it asks the product for no decision.
+// It checks from the contents of the disks, the operator's commands and what users are told; it asks the product for no decision.
 
 import { dataMounts } from '../../src/api/data-mounts.ts'
 import type { Task, Volume } from '../../src/api/objects.ts'
@@ -18,16 +18,16 @@ import { TaskTimes } from './data-task-times.ts'
 import { checkWriters } from './data-writers.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
-/** Containers write this often, and the judge looks at the disks. */
+/** Containers write this often, and the checker looks at the disks. */
 const WRITE_EVERY_MS = 1_000
 
-/** Tells the judge how a command has ended. It is not told if the outcome is unknown. */
+/** Tells the checker how a command has ended. It is not told if the outcome is unknown. */
 export interface Outcomes {
   readonly done?: () => void
   readonly refused?: () => void
 }
 
-export class DataJudge {
+export class DataChecker {
   readonly #cluster: SimulatedCluster
   readonly #times: TaskTimes
   readonly #claims: Claims

@@ -1,4 +1,4 @@
-// Judges one job in the simulator of schedules: each due time of the oracle runs once, or is recorded as missed or skipped for a true
+// Checks one job in the simulator of schedules: each due time of the oracle runs once, or is recorded as missed or skipped for a true
 // reason, and no two runs overlap. Times are the leader's wall time.
 
 import type { JobRun } from '../../src/api/cron/records.ts'
@@ -31,7 +31,7 @@ const PUNCTUAL_MS = 1_000
 const BUSY_AFTER_MS = 10_000
 const ATTEMPTS = 3
 
-export class ScheduleJudge {
+export class ScheduleChecker {
   ledger: Ledger = { dueTimes: [], sinceMs: undefined, earliestMs: 0, owed: [], fates: new Map() }
   readonly #name: string
   readonly #catchesUp: boolean

@@ -1,4 +1,4 @@
-// Decides whether a caller who is no admin may make a change. It judges the object that would be stored, so the kind of request does not
+// Decides whether a caller who is no admin may make a change. It checks the object that would be stored, so the kind of request does not
 // matter. Pure.
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
@@ -11,7 +11,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
-import { judgeHistory } from './judge-history.ts'
+import { authorizeHistory } from './authorize-history.ts'
 import { requireAction } from './require-action.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkViolations, payloadViolations } from './rules/object-rules.ts'
@@ -42,30 +42,30 @@ const MAX_FLAGS = 10
  * @returns the stack that the change is in
  * @throws {CodedError} FORBIDDEN with the rule in its details; CONFLICT with an object of another stack, which it does not name
  */
-export function judgeChange(view: StoreView, asker: Asker, change: Change): string | undefined {
+export function authorizeChange(view: StoreView, asker: Asker, change: Change): string | undefined {
   switch (change.kind) {
     case 'check':
       return undefined
     case 'create':
     case 'update': {
       if (isOfHistory(change.object)) {
-        judgeHistory(view, asker, change.kind, change.object)
+        authorizeHistory(view, asker, change.kind, change.object)
         return change.object.stack
       }
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined
-      judgeWanted(view, asker, object, stored)
+      authorizeWanted(view, asker, object, stored)
       return stackIn(object.spec)
     }
     case 'remove': {
       const stored = view.get(change.objectKind, change.id)
       if (!stored) throw new CodedError('NOT_FOUND', `${change.objectKind} ${change.id} not found`)
       if (isOfHistory(stored)) {
-        judgeHistory(view, asker, change.kind, stored)
+        authorizeHistory(view, asker, change.kind, stored)
         return stored.stack
       }
       const object = ofStackKind(stored)
-      judgeRemoval(view, asker, object)
+      authorizeRemoval(view, asker, object)
       return stackIn(object.spec)
     }
     case 'task-status':
@@ -75,9 +75,9 @@ export function judgeChange(view: StoreView, asker: Asker, change: Change): stri
 
 /**
  * @param stored undefined for a new object
- * @throws {CodedError} as `judgeChange`
+ * @throws {CodedError} as `authorizeChange`
  */
-export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined): void {
+export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined): void {
   const stack = stackIn(wanted.spec)
   if (stored && stackIn(stored.spec) !== stack)
     throw forbidden(wanted, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
@@ -103,7 +103,7 @@ export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, store
     throw new CodedError('CONFLICT', `${wanted.kind} ${wanted.spec.Name}: the name is in use outside its stack`)
 }
 
-export function judgeRemoval(view: StoreView, asker: Asker, object: StackObject): void {
+export function authorizeRemoval(view: StoreView, asker: Asker, object: StackObject): void {
   requireRight(asker, 'deploy', object)
   const stack = stackIn(object.spec)
   if (object.kind === 'network' && object.spec.Ingress)

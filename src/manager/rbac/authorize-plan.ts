@@ -1,4 +1,4 @@
-// Judges the steps of a deployment before the first is made, so that a stack which breaks a rule changes nothing.
+// Checks the steps of a deployment before the first is made, so that a stack which breaks a rule changes nothing.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
@@ -8,31 +8,36 @@ import { networkCreateDecoder, networkSpecOf } from '../../api/validation/object
 import { payloadLabels, withKept, withReferences } from '../../planner/plan-stack.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
+import { type Asker, authorizeRemoval, authorizeWanted, type Wanted } from './authorize-change.ts'
 import { withHiddenValues } from './hidden-values.ts'
-import { type Asker, judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'
 import { isAllowable } from './rules/violation.ts'
 import { wholeView } from './scoped-view.ts'
 
 /**
  * @param view what the caller sees, so that a hidden object counts as one that does not exist yet
- * @throws {CodedError} as `judgeChange`
+ * @throws {CodedError} as `authorizeChange`
  */
-export function judgePlan(view: StoreView, asker: Asker, stack: WantedStack, actions: readonly PlannedAction[]): void {
+export function authorizePlan(
+  view: StoreView,
+  asker: Asker,
+  stack: WantedStack,
+  actions: readonly PlannedAction[],
+): void {
   const whole = wholeView(view)
   const wanted = wantedObjects(view, asker.rights, stack, actions)
-  const judge = (action: PlannedAction): void => {
+  const check = (action: PlannedAction): void => {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
     // The client keeps a surplus network, secret or config that it cannot remove.
-    if (Action === 'remove' && stored?.kind === 'service') judgeRemoval(whole, asker, stored)
+    if (Action === 'remove' && stored?.kind === 'service') authorizeRemoval(whole, asker, stored)
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
-      judgeWanted(whole, asker, wanted(action), stored)
+      authorizeWanted(whole, asker, wanted(action), stored)
   }
   // Other refusals come first, so that no admin grants an exception to a stack that fails anyway.
   let allowable: Error | undefined
   for (const action of actions) {
     try {
-      judge(action)
+      check(action)
     } catch (error) {
       if (!isAllowable(error)) throw error
       allowable ??= error

@@ -1,4 +1,4 @@
-// The judge of data detects what it is for, and allows what users were told. Each test plays a wrong or a right cluster by hand, on the
+// The checker of data detects what it is for, and allows what users were told. Each test plays a wrong or a right cluster by hand, on the
 // engines and disks of simulated machines.
 
 import t from 'tap'
@@ -14,8 +14,8 @@ import { aCluster, aNode, aService, aTask, statusOf } from '../support/objects.t
 import { issueCertificate } from './cluster-certificate.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { drawDataProfile } from './cluster-profile.ts'
+import { DataChecker } from './data-checker.ts'
 import { contentsAt } from './data-contents.ts'
-import { DataJudge } from './data-judge.ts'
 import { FENCE_LABEL, MAX_AGE_LABEL } from './data-recoveries.ts'
 import { WRITERS_LABEL } from './data-writers.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
@@ -27,7 +27,7 @@ const NAME = 'data'
 /** One service `db` with the volume `data`, on three nodes whose ids are their host names. */
 class Play {
   readonly cluster: SimulatedCluster
-  readonly judge: DataJudge
+  readonly checker: DataChecker
   readonly #store = new Store()
   readonly #objects = new Map<string, StoreObject>()
   readonly #labels: Labels
@@ -37,7 +37,7 @@ class Play {
     const random = new SeededRandom(1)
     const profile = { ...drawDataProfile(random), managers: 1, workers: 2, clockOffsetMs: 0, startsOld: false }
     this.cluster = new SimulatedCluster(profile, random)
-    this.judge = new DataJudge(this.cluster)
+    this.checker = new DataChecker(this.cluster)
     this.#labels = labels
     this.#store.subscribe((events) => {
       for (const event of events)
@@ -130,7 +130,7 @@ class Play {
 
   rewind(): void {
     this.cluster.rewind([])
-    this.judge.rewound(this.#store)
+    this.checker.rewound(this.#store)
   }
 
   #template(ReadOnly: boolean): Task['spec'] {
@@ -139,7 +139,7 @@ class Play {
   }
 }
 
-/** The violation that the judge finds, or `allowed`. */
+/** The violation that the checker finds, or `allowed`. */
 async function verdict(
   action: (play: Play) => Promise<unknown>,
   labels: Labels = {},
@@ -170,7 +170,7 @@ t.test('a task starts on the newest data, or says that it does not', async (t) =
   t.match(await afterCopy((play) => play.run('w3', play.notice('w2'))), /lacks writes from before its time/)
   const afterRemoval = (isRefused: boolean) =>
     afterCopy(async (play) => {
-      const { refused } = play.judge.removing(play.record('w2'), true)
+      const { refused } = play.checker.removing(play.record('w2'), true)
       if (isRefused) refused?.()
       await play.run('m1')
     })
@@ -203,7 +203,7 @@ t.test('a slot keeps its claim while it borrows, and when its node goes', async 
     verdict(async (play) => {
       await play.ran('w2')
       if (isMoved) play.copy('w2', 'w3')
-      play.judge.retiring('w2').done?.()
+      play.checker.retiring('w2').done?.()
     })
   t.equal(await retired(true), 'allowed')
   t.match(await retired(false), /keeps its claim: w2 is retired/)
@@ -232,16 +232,16 @@ t.test('diverged data has to be named, and then waits for a choice', async (t) =
       play.rewind()
       await play.pass(120_000)
       await play.ran('w3')
-      t.same(play.judge.complaints(), ['volume check does not name the diverged w2/data'])
-      play.judge.checked(['run `swarmctl volume use w2/data` or `swarmctl volume use w3/data`'])
-      t.same(play.judge.complaints(), [])
+      t.same(play.checker.complaints(), ['volume check does not name the diverged w2/data'])
+      play.checker.checked(['run `swarmctl volume use w2/data` or `swarmctl volume use w3/data`'])
+      t.same(play.checker.complaints(), [])
       await play.pass(1_000)
       await last(play)
     })
   const chosen = (start: Host) =>
     diverged(async (play) => {
       play.put(aNode('w2'))
-      play.judge.choosing(play.record('w2')).done?.()
+      play.checker.choosing(play.record('w2')).done?.()
       await play.run(start)
     })
   t.match(await diverged((play) => play.run('w3')), /waits for a choice/)
@@ -282,8 +282,8 @@ t.test('only `volume rm` deletes the last disk with a write', async (t) => {
   t.match(await deleted(() => {}), /never deleted: data on w2 is gone/)
   t.equal(await deleted((play) => play.copy('w2', 'w3')), 'allowed')
   t.match(await deleted(outdated), /never deleted/)
-  t.equal(await deleted((play) => play.judge.removing(play.record('w2'), true)), 'allowed')
-  t.match(await deleted((play) => play.judge.removing(play.record('w2'), false)), /never deleted/)
+  t.equal(await deleted((play) => play.checker.removing(play.record('w2'), true)), 'allowed')
+  t.match(await deleted((play) => play.checker.removing(play.record('w2'), false)), /never deleted/)
 })
 
 t.test('an automatic recovery waits, and takes no copy that is too old', async (t) => {

@@ -24,7 +24,7 @@ export interface Sight {
   readonly rollsBack: boolean
 }
 
-export interface JudgedSteps {
+export interface EvaluatedSteps {
   readonly steps: readonly ReleaseStep[]
   /** Infinity: only an event changes the result */
   readonly nextLookMs: number
@@ -49,7 +49,7 @@ export function overtakingChange(
   return undefined
 }
 
-export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): JudgedSteps {
+export function evaluateSteps(sight: Sight, watches: StepWatches, nowMs: number): EvaluatedSteps {
   const { view, release, services } = sight
   const isAwaited = new Map(
     release.steps.map(({ service, state }) => [service, state === 'waiting' || state === 'applied']),

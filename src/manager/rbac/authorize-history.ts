@@ -1,4 +1,4 @@
-// Decides which writes to a stack's history a caller who is no admin may make. The leader judges the services of a release again when it
+// Decides which writes to a stack's history a caller who is no admin may make. The leader checks the services of a release again when it
 // applies each step, with the rights of the release's asker. So what matters here is that nobody stores a release in another's name.
 
 import { isDeepStrictEqual } from 'node:util'
@@ -6,7 +6,7 @@ import type { Release, Revision } from '../../api/objects.ts'
 import { type Action, covers, may, sees } from '../../api/rbac/rights.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
-import type { Asker } from './judge-change.ts'
+import type { Asker } from './authorize-change.ts'
 import { requireAction } from './require-action.ts'
 import { stackIn } from './rules/stack-names.ts'
 import { forbidden } from './rules/violation.ts'
@@ -16,7 +16,7 @@ import { forbidden } from './rules/violation.ts'
  * @param object the new object; for a removal, the stored one
  * @throws {CodedError} FORBIDDEN
  */
-export function judgeHistory(
+export function authorizeHistory(
   view: StoreView,
   asker: Asker,
   change: 'create' | 'update' | 'remove',

@@ -1,0 +1,44 @@
+// Walks a spec along a table that has a verdict for each of its fields, so that a new field does not compile until someone has checked it.
+
+import { isBlank } from '../../../api/spec-equality.ts'
+import type { Rule, Scope, Violation } from './violation.ts'
+
+/** The verdict for a field whose every value stays inside the stack, or which the check of the enclosing object reads. */
+export const ANY = 'any'
+
+type FieldCheck<Value> = (value: Value, scope: Scope) => readonly Violation[]
+
+/** Only a field without named fields of its own can be ANY. */
+type Verdict<Value> = Value extends readonly (infer Item)[]
+  ? Verdict<Item>
+  : Value extends object
+    ? string extends keyof Value
+      ? typeof ANY
+      : Fields<Value>
+    : typeof ANY
+
+export type Fields<Spec> = {
+  readonly [Name in keyof Spec]-?: FieldCheck<NonNullable<Spec[Name]>> | Verdict<NonNullable<Spec[Name]>>
+}
+
+type AnyVerdict = typeof ANY | FieldCheck<unknown> | { readonly [name: string]: AnyVerdict }
+
+export function checkFields<Spec>(fields: Fields<Spec>, spec: Spec, scope: Scope): readonly Violation[] {
+  return check(fields as AnyVerdict, spec, scope)
+}
+
+function check(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Violation[] {
+  if (verdict === ANY) return []
+  if (typeof verdict === 'function') return verdict(value, scope)
+  if (Array.isArray(value)) return value.flatMap((item) => check(verdict, item, scope))
+  return Object.entries(value ?? {}).flatMap(([name, field]): readonly Violation[] => {
+    if (field === undefined || field === null) return []
+    if (Object.hasOwn(verdict, name)) return check(verdict[name]!, field, scope)
+    return isBlank(field, name) ? [] : [{ rule: 'unknown-field', does: `has the field ${name}`, detail: field }]
+  })
+}
+
+/** The verdict for a field that is for admins, unless it is empty or has one of the `harmless` values. */
+export function only(rule: Rule, does: string, ...harmless: readonly unknown[]): FieldCheck<unknown> {
+  return (value) => (isBlank(value, '') || harmless.includes(value) ? [] : [{ rule, does, detail: value }])
+}
