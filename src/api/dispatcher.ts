@@ -18,7 +18,7 @@ import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { UsageQuery } from './observe/usage-report.ts'
 import type { Holdings, UpdateSummary } from './resumption.ts'
 import type { NodeDescription } from './spec.ts'
-import type { Testimony } from './witness.ts'
+import type { WitnessReport } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
@@ -185,7 +185,7 @@ export type WorkerMessage =
   /** The worker is about to stop, and its machine may shut down. The manager answers with `bypassed`. */
   | { readonly kind: 'leaving' }
   /** the only message on the connection of a witness */
-  | { readonly kind: 'witness'; readonly sequence: number; readonly testimony: Testimony }
+  | { readonly kind: 'witness'; readonly sequence: number; readonly testimony: WitnessReport }
   /** The assignments up to this sequence number are on the worker's disk. Managers do not use it. */
   | { readonly kind: 'applied'; readonly sequence: number }
   /** The kernel has applied all data plane records up to this sequence number. */

@@ -23,7 +23,7 @@ export interface WitnessOrder {
 }
 
 /** Repeated like a heartbeat; the leader answers each with `heartbeat-ack`. */
-export type Testimony =
+export type WitnessReport =
   | {
       readonly state: 'running'
       /** the rest of PLANNED_STOP_MS */

@@ -10,7 +10,7 @@ import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { hostCommand } from '../overlay/kernel/host-command.ts'
 import { hostSurvey, SURVEY_ARGS } from '../overlay/kernel/host-survey.ts'
-import { type AddressPlace, fateOf } from './address-fate.ts'
+import { type AddressPlace, addressStatusOf } from './address-status.ts'
 import { hostOf, joinHostPort, machineAddresses, portOf } from './addresses.ts'
 import type { Membership } from './identity/membership-file.ts'
 import { readJson } from './json-file.ts'
@@ -72,11 +72,11 @@ export class AddressWatch {
     const replaced = new Map<string, string>()
     const problems: DataPlaneProblem[] = []
     for (const address of own) {
-      const fate = fateOf(address, before[address], present)
-      const place = fate.kind === 'here' ? fate.place : before[address]
+      const status = addressStatusOf(address, before[address], present)
+      const place = status.kind === 'here' ? status.place : before[address]
       if (place) places[address] = place
-      if (fate.kind === 'replaced') replaced.set(address, fate.by)
-      if (fate.kind === 'gone') problems.push(goneProblem(address, fate.device))
+      if (status.kind === 'replaced') replaced.set(address, status.by)
+      if (status.kind === 'gone') problems.push(goneProblem(address, status.device))
     }
     if (!isDeepStrictEqual(places, before)) await this.#write(places)
     const host = (address: string): string => replaced.get(address) ?? address

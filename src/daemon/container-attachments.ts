@@ -8,7 +8,7 @@ import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Attached } from '../worker/attachments.ts'
 import type { AttachedContainer } from '../worker/docker/attachments-in-use.ts'
-import type { ContainerNetworks, NetworkWishes } from '../worker/docker/task-networks.ts'
+import type { ContainerNetworks, NetworkNeeds } from '../worker/docker/task-networks.ts'
 import type { AttachmentAccess } from './api/access/network-access.ts'
 
 const SHORT_ID_LENGTH = 12
@@ -21,7 +21,7 @@ export interface ContainerAttachmentsOptions {
     attachedNetworks(): ReadonlyMap<string, Network>
   }
   readonly executor: {
-    hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks>
+    hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
     release(holder: string): void
     attachmentsInUse(
       attachments: readonly Task[],
@@ -77,8 +77,8 @@ export class ContainerAttachments implements AttachmentAccess {
     })
   }
 
-  hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks> {
-    return this.#options.executor.hold(holder, wishes)
+  hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks> {
+    return this.#options.executor.hold(holder, needs)
   }
 
   release(holder: string): void {

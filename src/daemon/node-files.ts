@@ -1,5 +1,5 @@
 // The files without which this machine is no node: its identity, its membership, and on a manager the keys of the Raft records. At swarmd's
-// start, each is mended from its copy. If that fails, no node runs, so nothing touches containers, volumes or the Raft log.
+// start, each is repaired from its copy. If that fails, no node runs, so nothing touches containers, volumes or the Raft log.
 
 import { existsSync } from 'node:fs'
 import type { Clock } from '../lib/clock.ts'
@@ -9,7 +9,7 @@ import { setAside } from '../lib/set-aside.ts'
 import type { Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
-import { mendMirrored, withCopy } from './identity/mirrored-file.ts'
+import { repairMirrored, withCopy } from './identity/mirrored-file.ts'
 import type { RecordKeyFile } from './identity/record-key-file.ts'
 import { isOfNewerVersion } from './json-file.ts'
 
@@ -42,14 +42,14 @@ export function hasNodeFiles({ identityFile, membershipFile }: NodeFiles): boole
 export async function openNodeFiles(files: NodeFiles, clock: Clock, log: Log): Promise<StoredNode> {
   const { identityFile, membershipFile, recordKeyFile } = files
   if (!hasNodeFiles(files)) return { kind: 'none' }
-  await mendMirrored(identityFile, clock, log)
-  await mendMirrored(membershipFile, clock, log)
+  await repairMirrored(identityFile, clock, log)
+  await repairMirrored(membershipFile, clock, log)
   const node = await readNode(files).catch((error: unknown): StoredNode => {
     const isDamage = errorCode(error) === 'IDENTITY_UNREADABLE' || errorCode(error) === 'STATE_UNREADABLE'
     if (!isDamage || isOfNewerVersion(error)) throw error
     return { kind: 'damaged', message: `${errorMessage(error)}. ${ADVICE}` }
   })
-  if (!(await mendMirrored(recordKeyFile, clock, log)) && node.kind !== 'damaged') {
+  if (!(await repairMirrored(recordKeyFile, clock, log)) && node.kind !== 'damaged') {
     // The manager then finds that it cannot read its Raft log, and other managers can replace that.
     const folder = await setAside(withCopy(recordKeyFile.path), clock.wallMs())
     if (folder) log.error({ path: recordKeyFile.path, folder }, 'set aside the damaged keys of the Raft log')

@@ -105,8 +105,8 @@ export class DiskGuard {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       this.#wake = new AbortController()
-      const heir = this.#heir()
-      if (heir !== undefined) await this.#handOver(heir)
+      const successor = this.#successor()
+      if (successor !== undefined) await this.#handOver(successor)
       if (this.#disk.kind === 'low') await sleep(this.#options.clock, RETRY_MS, signal, this.#wake.signal)
       else await untilAborted(AbortSignal.any([signal, this.#wake.signal]))
     }
@@ -118,7 +118,7 @@ export class DiskGuard {
     // If this manager does not lead any more, it refuses nothing: the proposer answers NOT_LEADER, and the request goes
     // to the new leader.
     if (this.#options.raft.status()?.role !== 'leader') return undefined
-    if (!this.#hasFailed && this.#heir() !== undefined) {
+    if (!this.#hasFailed && this.#successor() !== undefined) {
       // After this error, the API sends the request again, to the next leader.
       return new CodedError('NOT_LEADER', 'this manager is handing leadership over', { retryable: true })
     }
@@ -136,7 +136,7 @@ export class DiskGuard {
    * Raft id of the member that should lead instead. undefined if this manager does not lead, keeps the leadership for
    * now, or finds no suitable member.
    */
-  #heir(): string | undefined {
+  #successor(): string | undefined {
     const disk = this.#disk
     const status = disk.kind === 'low' ? this.#options.raft.status() : undefined
     if (disk.kind === 'room' || status?.role !== 'leader') return undefined
@@ -153,11 +153,11 @@ export class DiskGuard {
     return !(node?.description.DiskPressure ?? []).some(({ RefusesWrites }) => RefusesWrites === true)
   }
 
-  async #handOver(heir: string): Promise<void> {
+  async #handOver(successor: string): Promise<void> {
     const { raft, nodeOf, log } = this.#options
-    const to = nodeOf(heir)
+    const to = nodeOf(successor)
     try {
-      await raft.transferLeadership(heir)
+      await raft.transferLeadership(successor)
       this.#handedOverMs = this.#options.clock.nowMs()
       log.warn({ to }, 'disk full: handed leadership over')
     } catch (error) {

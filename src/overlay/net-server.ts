@@ -12,7 +12,7 @@ import type { Random } from '../lib/random.ts'
 import { VERSION } from '../lib/version.ts'
 import type { DataPlaneFacts, DrainOptions } from './control/client.ts'
 import { type ControlCalls, type VersionAnswer, WATCH_MS } from './control/control-protocol.ts'
-import { ContainerInteriors } from './driver/container-interiors.ts'
+import { ContainerSetup } from './driver/container-setup.ts'
 import { EngineContainers } from './driver/engine-containers.ts'
 import { createMethodServer } from './driver/http-methods.ts'
 import { ipamDriverMethods } from './driver/ipam-driver.ts'
@@ -64,14 +64,14 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     location: () => dataPlane.engine.location,
     onRead: (endpointIds) => {
       dataPlane.containersChanged()
-      void interiors.started(endpointIds)
+      void containerSetup.started(endpointIds)
     },
     log,
   })
   const { stateDirectory } = options
   const dataPlane = new NodeDataPlane({ stateDirectory, instance, holder, containers, clock, random, log })
   const commands = new Commands({ dataPlane: '', host: '' }, clock)
-  const interiors = new ContainerInteriors({
+  const containerSetup = new ContainerSetup({
     state: () => dataPlane.state,
     locals: () => dataPlane.engine.locals(),
     containers,
@@ -83,14 +83,14 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   await dataPlane.open()
   if (dataPlane.engine.endpoints.size > 0) containers.wake()
   // Without a state, this would take the name server from the containers.
-  if (dataPlane.state.self) void interiors.restore()
+  if (dataPlane.state.self) void containerSetup.restore()
   const build = await buildOf(program)
   const facts = (): DataPlaneFacts => {
     const { egressSubnet, egressGateway } = dataPlane.config
     const former = dataPlane.isEgressFormer && { isEgressFormer: true }
     return { driver: driverName(instance), dnsAddress: DNS_ADDRESS, egressSubnet, egressGateway, ...former }
   }
-  const host = driverHost(dataPlane, interiors)
+  const host = driverHost(dataPlane, containerSetup)
   const driver = driverMethods(host, containers)
   const ending = new AbortController()
   const lateIpv6 = runLateIpv6({ host, containers, commands, clock, log }, ending.signal)
@@ -98,7 +98,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   const control = controlMethods({
     dataPlane,
     containers,
-    interiors,
+    containerSetup,
     witness,
     program,
     namespace: `/run/netns/${dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT }).namespace}`,
@@ -115,7 +115,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   ending.abort()
   await lateIpv6
   containers.close()
-  interiors.close()
+  containerSetup.close()
   holder.close()
   for (const server of servers) {
     server.close()
@@ -133,7 +133,7 @@ async function serve(holder: HolderLink, name: string, server: Server): Promise<
   return server
 }
 
-function driverHost(dataPlane: NodeDataPlane, interiors: ContainerInteriors): DriverHost {
+function driverHost(dataPlane: NodeDataPlane, containerSetup: ContainerSetup): DriverHost {
   return {
     engine: dataPlane.engine,
     recall: () => dataPlane.recall.networks(),
@@ -141,7 +141,7 @@ function driverHost(dataPlane: NodeDataPlane, interiors: ContainerInteriors): Dr
     network: (networkId) => dataPlane.network(networkId),
     attach: (local) => dataPlane.attach(local),
     detach: (endpointId) => dataPlane.detach(endpointId),
-    interiors,
+    containerSetup,
     ipv6: hostIpv6,
   }
 }
@@ -163,7 +163,7 @@ interface ControlParts {
   readonly namespace: string
   readonly dataPlane: NodeDataPlane
   readonly containers: EngineContainers
-  readonly interiors: ContainerInteriors
+  readonly containerSetup: ContainerSetup
   readonly witness: WitnessPost
   readonly holder: HolderLink
   readonly version: () => VersionAnswer
@@ -179,7 +179,7 @@ type Calls = {
 function controlMethods({
   dataPlane,
   containers,
-  interiors,
+  containerSetup,
   program,
   namespace,
   witness,
@@ -194,7 +194,7 @@ function controlMethods({
       containers.wake()
       const isFirst = !dataPlane.state.self
       await dataPlane.apply(change).finally(() => {
-        if (isFirst && dataPlane.state.self) void interiors.restore()
+        if (isFirst && dataPlane.state.self) void containerSetup.restore()
       })
       return nothing
     },

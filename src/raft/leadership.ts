@@ -269,10 +269,10 @@ export class Leadership {
     if (handOver) {
       this.tellCommit(this.#context.log.commit)
       this.flush()
-      const [heir] = this.#context.membership.conf.voters
+      const [successor] = this.#context.membership.conf.voters
         .map((id) => ({ id, match: this.#peers.get(id)?.match ?? 0 }))
         .sort((a, b) => b.match - a.match)
-      if (heir) this.#context.outbox.send(heir.id, { kind: 'timeout-now' })
+      if (successor) this.#context.outbox.send(successor.id, { kind: 'timeout-now' })
     }
     this.#reads.refuse('RAFT_LEADER_CHANGED')
     for (const { from, session, requestIds } of this.#earlyReads) {

@@ -15,7 +15,7 @@ import type { Log } from '../lib/log.ts'
 import { unlessAborted, untilAborted } from '../lib/scope.ts'
 import type { EngineLoss, Executor, ObservedContainer } from './executor.ts'
 import type { TaskManager } from './task-manager.ts'
-import { fateWithoutEngine, type LastKnown, NOT_STARTED, PROCESS_GONE } from './without-engine.ts'
+import { type LastKnown, NOT_STARTED, outcomeWithoutEngine, PROCESS_GONE } from './without-engine.ts'
 
 export type EngineFacts = Pick<NodeDescription, 'EngineOutage' | 'EngineProblem'>
 
@@ -187,13 +187,13 @@ export class EngineWatch {
       this.#tell(lost ? { EngineOutage: outage } : {})
       return
     }
-    const fates = seen.map(({ known, runs }) => [known.taskId, fateWithoutEngine(known, runs, lost)] as const)
-    const isEmpty = fates.every(([, fate]) => fate !== 'unsettled') && (lost?.isShuttingDown || !hasAttachments())
+    const fates = seen.map(({ known, runs }) => [known.taskId, outcomeWithoutEngine(known, runs, lost)] as const)
+    const isEmpty = fates.every(([, outcome]) => outcome !== 'unsettled') && (lost?.isShuttingDown || !hasAttachments())
     // The id of an ended process may be given to another one.
     const isDown = isEmpty || this.#facts.EngineOutage === 'no-containers'
     this.#tell({ EngineOutage: isDown ? 'no-containers' : outage, EngineProblem: overdue.reason })
-    for (const [taskId, fate] of fates)
-      if (fate !== 'unsettled' && fate !== 'idle') tasks.giveUp(taskId, fate, ERRORS[fate])
+    for (const [taskId, outcome] of fates)
+      if (outcome !== 'unsettled' && outcome !== 'idle') tasks.giveUp(taskId, outcome, ERRORS[outcome])
   }
 
   /** Managers of all versions send no connections to a running task with an error. A working engine gets one look to report the end. */

@@ -20,7 +20,7 @@ export interface LastKnown {
 }
 
 /** `unsettled`: the task's program runs, may run, or may have completed. `idle`: nothing of it runs, and it has no status to report. */
-export type Fate = 'unsettled' | 'idle' | 'shutdown' | 'failed' | 'rejected'
+export type Outcome = 'unsettled' | 'idle' | 'shutdown' | 'failed' | 'rejected'
 
 export const PROCESS_GONE = 'the container has ended, and the Docker Engine does not tell how'
 export const NOT_STARTED = 'the Docker Engine does not answer'
@@ -30,7 +30,11 @@ export const NOT_STARTED = 'the Docker Engine does not answer'
  * @param runs whether the process of a running container exists; undefined if that cannot be seen
  * @param loss undefined: the engine hangs
  */
-export function fateWithoutEngine(known: LastKnown, runs: boolean | undefined, loss: EngineLoss | undefined): Fate {
+export function outcomeWithoutEngine(
+  known: LastKnown,
+  runs: boolean | undefined,
+  loss: EngineLoss | undefined,
+): Outcome {
   const { task, status, container, hasTriedStart, hasStep } = known
   if (container?.state === 'running' && runs !== false) return 'unsettled'
   if (hasStep && !loss?.isShuttingDown) return 'unsettled'

@@ -145,7 +145,7 @@ interface Wait {
   readonly line: string
   readonly answers: NonNullable<Daemon['answers']>
   /** Without it, the command waits for as long as the daemon runs. */
-  readonly standstill?: { readonly minutes: number; readonly stderr: RegExp }
+  readonly noProgress?: { readonly minutes: number; readonly stderr: RegExp }
   /** It outlasts a frozen daemon. */
   readonly isEndless?: true
 }
@@ -154,12 +154,12 @@ const WAITS: readonly Wait[] = [
   {
     line: 'node update --availability drain --detach=false n',
     answers: (...work) => ({ ...NODES, 'POST /nodes/n/update': {}, 'GET /swarmd/nodes/n/drain': holds(...work) }),
-    standstill: { minutes: 30, stderr: /drained, but nothing has changed for 30m0s:\n {2}volume v: moving\n$/ },
+    noProgress: { minutes: 30, stderr: /drained, but nothing has changed for 30m0s:\n {2}volume v: moving\n$/ },
   },
   {
     line: 'swarm leave',
     answers: (...work) => ({ 'POST /swarm/leave': HELD, 'GET /swarmd/retirement': holds(...work) }),
-    standstill: {
+    noProgress: {
       minutes: 30,
       stderr: /^Waiting for volume v: moving\nthis node has not left .* 30m0s:\n {2}volume v/,
     },
@@ -167,18 +167,18 @@ const WAITS: readonly Wait[] = [
   {
     line: 'node rm n',
     answers: (...work) => ({ 'DELETE /nodes/n': HELD, 'GET /swarmd/nodes/n/drain': holds(...work) }),
-    standstill: { minutes: 30, stderr: /^Waiting for volume v: moving\nnode n has not left .* 30m0s:\n {2}volume v/ },
+    noProgress: { minutes: 30, stderr: /^Waiting for volume v: moving\nnode n has not left .* 30m0s:\n {2}volume v/ },
   },
   {
     line: 'volume move v n',
     answers: (step, isDone) => volume('move', step, isDone ? {} : { Move: { NodeID: 'n', Phase: 'copying' } }),
-    standstill: { minutes: 30, stderr: /v is still copying while its tasks run, but nothing has changed for 30m0s/ },
+    noProgress: { minutes: 30, stderr: /v is still copying while its tasks run, but nothing has changed for 30m0s/ },
   },
   {
     line: 'volume copy v n',
     answers: (step, isDone) =>
       volume('copy', step, isDone ? { Copies: [{ Node: 'n', TakenAt: 'now' }] } : { CopyRequests: ['n'] }),
-    standstill: { minutes: 30, stderr: /v is still copying to node n, but nothing has changed for 30m0s/ },
+    noProgress: { minutes: 30, stderr: /v is still copying to node n, but nothing has changed for 30m0s/ },
   },
   {
     line: 'stack rm x',
@@ -189,7 +189,7 @@ const WAITS: readonly Wait[] = [
       'DELETE /services/web': {},
       'GET /tasks': Array.from({ length: left(...work) }, () => ({ Status: { State: 'running' } })),
     }),
-    standstill: { minutes: 2, stderr: /50 of the stack's tasks have not stopped: nothing has changed for 2m/ },
+    noProgress: { minutes: 2, stderr: /50 of the stack's tasks have not stopped: nothing has changed for 2m/ },
   },
   {
     line: 'swarm ca --rotate',
@@ -202,7 +202,7 @@ const WAITS: readonly Wait[] = [
         'GET /nodes': [{ Description: { TLSInfo } }, ...Array.from({ length: left(...work) }, () => NODE)],
       }
     },
-    standstill: { minutes: 30, stderr: /the rotation has not ended: nothing has changed for 30m0s/ },
+    noProgress: { minutes: 30, stderr: /the rotation has not ended: nothing has changed for 30m0s/ },
   },
   {
     line: 'node rebalance',
@@ -231,11 +231,11 @@ const WAITS: readonly Wait[] = [
   },
 ]
 
-for (const { line, answers, standstill, isEndless } of WAITS) {
+for (const { line, answers, noProgress, isEndless } of WAITS) {
   t.test(line, async (t) => {
     const doneAtMs = 40 * MINUTE_MS
     t.match(await swarmctl(line, { answers, doneAtMs }), { code: 0, minutes: 40 }, 'outlasts work that advances')
-    if (standstill) t.match(await swarmctl(line, { answers }), { code: 1, ...standstill }, 'ends at a standstill')
+    if (noProgress) t.match(await swarmctl(line, { answers }), { code: 1, ...noProgress }, 'ends at a standstill')
     const frozen = await swarmctl(line, { answers, frozenAtMs: 1.5 * MINUTE_MS, doneAtMs })
     if (isEndless) t.ok(frozen.minutes >= 40, 'keeps its stream while the daemon is frozen')
     else t.match(frozen, { code: 1, minutes: 3, stderr: FROZEN }, 'ends when the daemon freezes')

@@ -51,7 +51,7 @@ async function promoted(t: Test, unlockKey?: Uint8Array) {
 }
 
 for (const [name, unlockKey] of Object.entries({ clear: undefined, locked: random.bytes(32) })) {
-  t.test(`each damage of one ${name} file is mended, wherever it is`, async (t) => {
+  t.test(`each damage of one ${name} file is repaired, wherever it is`, async (t) => {
     const { directory, older, contents } = await promoted(t, unlockKey)
     const expected = await contents()
     for (const file of (await filesBelow(directory)).keys()) {

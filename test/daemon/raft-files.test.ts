@@ -3,7 +3,7 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { mendMirrored, withCopy } from '../../src/daemon/identity/mirrored-file.ts'
+import { repairMirrored, withCopy } from '../../src/daemon/identity/mirrored-file.ts'
 import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
 import { RaftFiles } from '../../src/daemon/raft-files.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
@@ -164,12 +164,12 @@ t.test('a key that an old file without a checksum has replaced is taken back', a
   await lay(whole)
   for (const id of ['old', 'older']) {
     await writeFile(keyFile.path, `${id}:${Buffer.alloc(32).toString('base64')}\n`)
-    await mendMirrored(keyFile, clock, silentLog)
+    await repairMirrored(keyFile, clock, silentLog)
   }
   const error = await failedStart()
   t.match(error, { code: 'RAFT_KEY_UNKNOWN' })
   t.ok(await files.recoverKey(error))
-  await mendMirrored(keyFile, clock, silentLog)
+  await repairMirrored(keyFile, clock, silentLog)
   t.strictSame(await run('a', []), WRITES)
 
   await lay(whole)

@@ -164,7 +164,7 @@ t.test(
       await clock.advance(HOUR_MS)
       if (action) await clock.wait(action(keeper), HOUR_MS)
       life.abort()
-      return [...keeper.shelf.logs.keys()]
+      return [...keeper.store.logs.keys()]
     }
     clock.setAhead(YEAR_MS)
     t.same(await lifeWith(['t1'], (keeper) => keeper.delete('web')), [])
@@ -191,14 +191,14 @@ t.test('a clock that is ahead deletes no kept log, also at a start; a right one 
   await clock.advance(2 * DAY_MS)
   clock.setAhead(YEAR_MS)
   await clock.advance(HOUR_MS)
-  t.equal(first.keeper.shelf.logs.size, 1)
+  t.equal(first.keeper.store.logs.size, 1)
   first.life.abort()
   const second = start()
   await clock.advance(HOUR_MS)
   clock.setAhead(-YEAR_MS)
   await clock.advance(4 * DAY_MS)
-  t.equal(second.keeper.shelf.logs.size, 1)
+  t.equal(second.keeper.store.logs.size, 1)
   await clock.advance(DAY_MS)
-  t.equal(second.keeper.shelf.logs.size, 0)
+  t.equal(second.keeper.store.logs.size, 0)
   second.life.abort()
 })

@@ -157,7 +157,7 @@ t.test('a full disk of the receiver fails the copy, and the last one stays', asy
   t.strictSame(describeTree(pair.copy), moment)
 })
 
-t.test('a patch that is damaged or cut off makes no copy, and the next pass mends the file', async (t) => {
+t.test('a patch that is damaged or cut off makes no copy, and the next pass repairs the file', async (t) => {
   const damage = (chunk: Buffer): void => {
     if (chunk.length > 64 * KIB) chunk[32 * KIB]! ^= 1
   }

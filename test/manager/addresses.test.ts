@@ -17,7 +17,7 @@ import {
 import { CidrTree } from '../../src/lib/cidr-tree.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
 import { overlapProblems, reportedRoutes } from '../../src/manager/addresses/reported-routes.ts'
-import { addressHolder, unsuitableAddress, wishedAddresses } from '../../src/manager/addresses/static-addresses.ts'
+import { addressHolder, requestedAddresses, unsuitableAddress } from '../../src/manager/addresses/static-addresses.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
 import { networkWarnings } from '../../src/manager/control/networks/networks.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
@@ -308,9 +308,9 @@ t.test('a dual stack network gives an address of each family', async (t) => {
   )
   t.same(addressesOf(bench.store.get('task', task)), [['10.0.0.3/24', 'fd00:1::3/64']])
 
-  const ask = (wished: string) => {
+  const ask = (requested: string) => {
     const old = bench.store.get('service', service.id)!
-    const Labels = { [`io.swarmctl.network.${network.id}.ip`]: wished }
+    const Labels = { [`io.swarmctl.network.${network.id}.ip`]: requested }
     const object = { ...old, spec: { ...old.spec, Labels }, specVersion: 0 }
     t.equal(bench.apply([{ kind: 'update', object, expectedVersion: old.meta.version }]), undefined)
     bench.settle()
@@ -607,8 +607,8 @@ function wrongWait(store: Store): string | undefined {
     if (service.problem?.code !== 'ADDRESS_CONFLICT') continue
     const stands = (service.spec.TaskTemplate?.Networks ?? []).some(({ Target = '' }) => {
       const network = store.get('network', Target)
-      const wished = wishedAddresses(service.spec.Labels, network)
-      return network && (unsuitableAddress(network, wished) ?? addressHolder(store, network, wished, service.id))
+      const requested = requestedAddresses(service.spec.Labels, network)
+      return network && (unsuitableAddress(network, requested) ?? addressHolder(store, network, requested, service.id))
     })
     if (!stands) return `${service.id} could have its address: ${service.problem.message}`
   }

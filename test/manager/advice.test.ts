@@ -24,7 +24,7 @@ const EXCUSED: Readonly<Record<string, number>> = {
   'daemon/api/cluster/swarm-routes.ts': 1,
   // the last parts of advice that is put together, as the next test does
   'api/retirement.ts': 1,
-  'manager/control/volumes/volume-upkeep.ts': 1,
+  'manager/control/volumes/volume-maintenance.ts': 1,
   'manager/membership/damage-advice.ts': 2,
   'manager/volumes/choice-texts.ts': 2,
   'manager/volumes/retirement.ts': 2,

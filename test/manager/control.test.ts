@@ -23,7 +23,7 @@ import {
   updateService,
 } from '../../src/manager/control/services/services.ts'
 import { listTasks } from '../../src/manager/control/services/tasks.ts'
-import { encodeService, encodeTask, type ManagerSight } from '../../src/manager/render/render.ts'
+import { encodeService, encodeTask, type ManagerObservation } from '../../src/manager/render/render.ts'
 import { find } from '../../src/manager/store/lookup.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
@@ -484,8 +484,8 @@ t.test('only the labels of secrets and configs can change', async (t) => {
   })
 })
 
-const alone: ManagerSight = { leaderId: NODE_ID, reachability: () => 'unreachable' }
-const together: ManagerSight = { leaderId: NODE_ID, reachability: () => 'reachable' }
+const alone: ManagerObservation = { leaderId: NODE_ID, reachability: () => 'unreachable' }
+const together: ManagerObservation = { leaderId: NODE_ID, reachability: () => 'reachable' }
 
 function addManager(cluster: ApiCluster, id: string): void {
   const manager = { raftId: id, address: `${id}:2377`, featureLevel: 1 }
@@ -500,8 +500,10 @@ function addManager(cluster: ApiCluster, id: string): void {
 t.test('managers can be demoted or leave only while the others have a quorum', async (t) => {
   const { cluster, control } = await newCluster()
   const versionOf = (id: string) => find(cluster.store, 'node', id).meta.version
-  const demote = (sight: ManagerSight, id: string) =>
-    refusalOf(updateNode(control, sight, id, versionOf(id), { Role: 'worker', Availability: 'active', Labels: {} }))
+  const demote = (observation: ManagerObservation, id: string) =>
+    refusalOf(
+      updateNode(control, observation, id, versionOf(id), { Role: 'worker', Availability: 'active', Labels: {} }),
+    )
   t.match(await demote(alone, NODE_ID), { status: 400, message: /attempting to demote the last manager of the swarm/ })
   t.match(
     leaveRefusal(cluster.store, NODE_ID, alone).message,
@@ -525,9 +527,9 @@ t.test('managers can be demoted or leave only while the others have a quorum', a
 t.test('the update of a node conflicts with other updates, but not with reports of the node', async (t) => {
   const { cluster, control } = await newCluster()
   const read = find(cluster.store, 'node', NODE_ID)
-  const sight = { leaderId: NODE_ID, reachability: () => 'reachable' as const }
+  const observation = { leaderId: NODE_ID, reachability: () => 'reachable' as const }
   const label = (zone: string) =>
-    refusalOf(updateNode(control, sight, NODE_ID, read.meta.version, { ...read.spec, Labels: { zone } }))
+    refusalOf(updateNode(control, observation, NODE_ID, read.meta.version, { ...read.spec, Labels: { zone } }))
   for (const Hostname of ['first', 'second']) {
     const expectedVersion = find(cluster.store, 'node', NODE_ID).meta.version
     await control.proposer.propose([

@@ -190,8 +190,8 @@ t.test('the scheduler avoids a node with disk pressure and reports the reason', 
   t.equal(explain(filters, [one!]).text, 'disk pressure on 1 node')
 
   const text = 'disk pressure: 1.2 GiB (3 %) left on /var/lib/docker'
-  const sight = { leaderId: undefined, reachability: () => 'unknown' as const }
-  const shown = JSON.parse(encodeNode(short, sight)) as Record<string, unknown>
+  const observation = { leaderId: undefined, reachability: () => 'unknown' as const }
+  const shown = JSON.parse(encodeNode(short, observation)) as Record<string, unknown>
   t.match(shown, { Status: { State: 'ready', Message: text }, Description: { DiskPressure } })
   t.match(whyNode(view, short, { nowMs: 0, limit: 10 }).Because, [
     `${text}: it keeps its tasks, may restart and update them, and gets no others`,

@@ -15,7 +15,7 @@ import {
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
-import { isRedundant } from '../../src/manager/control/volumes/volume-upkeep.ts'
+import { isRedundant } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'

@@ -80,7 +80,7 @@ async function driver(t: Test, options: DriverOptions = {}) {
         kernel.push(`attach ${local.endpointId.slice(0, 2)} ${local.addresses.join(' ')}`)
       },
       detach: async (endpointId) => void kernel.push(`detach ${endpointId.slice(0, 2)}`),
-      interiors: {
+      containerSetup: {
         joined: async (_, linkName) => linkNaming(linkName, false).prefix,
         placed: async () => {},
         left: async () => {},

@@ -4,7 +4,7 @@
 import { isAttachment } from '../../src/api/object-facts.ts'
 import type { Node, Service, Task } from '../../src/api/objects.ts'
 import { compareTaskStates } from '../../src/api/spec.ts'
-import { addressHolder, hasWished, wishedAddresses } from '../../src/manager/addresses/static-addresses.ts'
+import { addressHolder, hasRequested, requestedAddresses } from '../../src/manager/addresses/static-addresses.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { nodeMeetsExpressions } from '../../src/manager/tasks/constraint.ts'
 import { staleAddresses } from './cluster-addresses.ts'
@@ -110,7 +110,7 @@ function ofService(service: Service, { store }: Manager): readonly string[] {
     )
   const found: string[] = []
   const lacks = (spec.TaskTemplate?.Networks ?? []).some(
-    ({ Target = '' }) => !hasWished(service, store.get('network', Target)),
+    ({ Target = '' }) => !hasRequested(service, store.get('network', Target)),
   )
   if (lacks && !service.problem) found.push(`service ${spec.Name} has not the address that it asks for`)
   const behind = leftBehind(service, store)
@@ -160,8 +160,8 @@ function ofService(service: Service, { store }: Manager): readonly string[] {
 function waitsForAddress(service: Service, store: Manager['store']): boolean {
   return (service.spec.TaskTemplate?.Networks ?? []).some(({ Target = '' }) => {
     const network = store.get('network', Target)
-    if (!network || hasWished(service, network)) return false
-    return addressHolder(store, network, wishedAddresses(service.spec.Labels, network), service.id) !== undefined
+    if (!network || hasRequested(service, network)) return false
+    return addressHolder(store, network, requestedAddresses(service.spec.Labels, network), service.id) !== undefined
   })
 }
 

@@ -143,7 +143,7 @@ async function drainSpared(cluster: SimulatedCluster, requests: Requests, nodeId
   const node = (): Node => context.view.get('node', nodeId)!
   const { spec } = node()
   const update = (next: Node['spec']): Promise<void> =>
-    cluster.settled(updateNode(context, context.sight, nodeId, node().meta.version, next), 'the update of a node')
+    cluster.settled(updateNode(context, context.observation, nodeId, node().meta.version, next), 'the update of a node')
   cluster.mark('a spared node is drained')
   await update({ ...spec, Availability: 'drain' })
   await cluster.until(() => node().status.state === 'down', DRAIN_MS, 'a spared node is down after its drain')

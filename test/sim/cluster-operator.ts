@@ -21,7 +21,7 @@ import {
   stopRebalance,
 } from '../../src/manager/control/services/rebalance.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
-import type { UpkeepContext } from '../../src/manager/control/volumes/volume-upkeep.ts'
+import type { MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { makeJoinToken } from '../../src/manager/trust/join-token.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
@@ -34,8 +34,8 @@ import { ClusterViolation } from './cluster-violation.ts'
 
 const NANOS_PER_MS = 1e6
 
-export interface OperatorContext extends UpkeepContext {
-  readonly sight: {
+export interface OperatorContext extends MaintenanceContext {
+  readonly observation: {
     readonly leaderId: string | undefined
     readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
   }
@@ -66,7 +66,7 @@ export function nodeUpdate({ id, description }: Node, change: Partial<Node['spec
   const perform = async (context: OperatorContext) => {
     const current = context.view.get('node', id)
     if (!current) throw new CodedError('NOT_FOUND', 'the node was removed')
-    await updateNode(context, context.sight, id, current.meta.version, { ...current.spec, ...change })
+    await updateNode(context, context.observation, id, current.meta.version, { ...current.spec, ...change })
   }
   return { text: `node update ${description.Hostname} ${JSON.stringify(change)}`, scope: { kind: 'node' }, perform }
 }

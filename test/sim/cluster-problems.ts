@@ -17,7 +17,7 @@ import type { Client } from './cluster-client.ts'
 import { isSound } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
-/** longer than every timeout, and than a mended mishap is shown */
+/** longer than every timeout, and than a repaired mishap is shown */
 const LATER_MS = 2 * 3_600_000
 
 /** less than the minute for which a task has to run to end a crash loop */
@@ -46,7 +46,7 @@ export class ProblemWatch {
       const wish = `${spec.TaskTemplate?.ContainerSpec?.Image} ×${replicas}`
       if (kind === 'crash-loop' && !this.#looping.has(id)) this.#looping.set(id, wish)
       if (kind) continue
-      // A user who changes the service may have mended the cause, so the count begins again.
+      // A user who changes the service may have repaired the cause, so the count begins again.
       const loop = this.#client.crashLoop(service, (task) => task.specVersion === service.specVersion, LOOP_LASTS_MS)
       if (loop) throw new ClusterViolation('a crash loop is listed', loop)
       const isDown = this.#client.placesAtWork(service).size + this.#client.servingCount(id) === 0

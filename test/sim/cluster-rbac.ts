@@ -38,7 +38,7 @@ const LOCAL: Caller = { identity: { kind: 'machine', name: 'local' }, from: 'swa
 const RETRY_MS = 250
 const ATTEMPTS = 80
 
-interface Wish {
+interface Intent {
   readonly text: string
   readonly action: Action
   /** the user whose access it changes */
@@ -79,8 +79,8 @@ export class RbacUsers {
     this.#send(caller, this.#deployment(stack, this.#random.float() < 0.6 ? port : undefined))
   }
 
-  #administration(name: string, stack: string, port: number): Wish {
-    const wish = (verb: string, perform: Wish['perform']): Wish => ({
+  #administration(name: string, stack: string, port: number): Intent {
+    const intent = (verb: string, perform: Intent['perform']): Intent => ({
       text: `${verb} ${name}`,
       action: 'administer',
       about: name,
@@ -91,18 +91,19 @@ export class RbacUsers {
     const user = view && userNamed(view, name)
     const drawn = this.#random.float()
     if (drawn < (user ? 0.02 : 0.6))
-      return { ...wish('user create', (context) => createUser(context, spec)), repeats: 'creation' }
-    if (drawn < (user?.certificate ? 0.1 : 0.9)) return wish('context export', (context) => this.#export(context, name))
-    if (drawn < 0.17) return { ...wish('user rm', (context) => removeUser(context, name)), repeats: 'removal' }
-    if (drawn < 0.22) return wish('context revoke', (context) => revokeAccess(context, name))
+      return { ...intent('user create', (context) => createUser(context, spec)), repeats: 'creation' }
+    if (drawn < (user?.certificate ? 0.1 : 0.9))
+      return intent('context export', (context) => this.#export(context, name))
+    if (drawn < 0.17) return { ...intent('user rm', (context) => removeUser(context, name)), repeats: 'removal' }
+    if (drawn < 0.22) return intent('context revoke', (context) => revokeAccess(context, name))
     if (drawn < 0.6) {
-      return wish(`user update --role ${spec.Role} --stack ${spec.Stacks?.join() ?? 'all'}`, (context) =>
+      return intent(`user update --role ${spec.Role} --stack ${spec.Stacks?.join() ?? 'all'}`, (context) =>
         updateUser(context, LOCAL, { name, version: requireUser(context.view, name).meta.version }, spec),
       )
     }
     const given = { ...NO_EXCEPTIONS, ports: [`${port}`] }
     const [verb, change] = drawn < 0.82 ? ['allow', allow] : ['disallow', disallow]
-    const perform: Wish['perform'] = (context) => change(context, stack, given)
+    const perform: Intent['perform'] = (context) => change(context, stack, given)
     return { text: `stack ${verb} ${stack} --port ${port}`, action: 'administer', perform }
   }
 
@@ -119,7 +120,7 @@ export class RbacUsers {
     this.#serials.set(Name, [...(this.#serials.get(Name) ?? []), new X509Certificate(Certificate).serialNumber])
   }
 
-  #deployment(stack: string, port: number | undefined): Wish {
+  #deployment(stack: string, port: number | undefined): Intent {
     const Name = `${stack}_${this.#pick(['web', 'api'])}`
     const spec: ServiceSpec = {
       Name,
@@ -135,32 +136,32 @@ export class RbacUsers {
       const { id, meta } = service
       await updateService(context, { ...unchanged, service: id, version: meta.version, spec: change(service.spec) })
     }
-    const wishes: readonly Wish[] = [
+    const intents: readonly Intent[] = [
       { text: 'create', action: 'deploy', repeats: 'creation', perform: (context) => createService(context, spec, '') },
       { text: 'remove', action: 'deploy', repeats: 'removal', perform: (context) => removeService(context, Name) },
       { text: 'update', action: 'operate', perform: update(() => spec) },
       { text: 'scale', action: 'operate', perform: update((stored) => ({ ...stored, Mode: spec.Mode! })) },
     ]
-    const wish = wishes[this.#pick([0, 0, 1, 2, 2, 3, 3])]!
-    return { ...wish, text: `${wish.text} ${Name}` }
+    const intent = intents[this.#pick([0, 0, 1, 2, 2, 3, 3])]!
+    return { ...intent, text: `${intent.text} ${Name}` }
   }
 
-  #send(caller: Caller, wish: Wish): void {
+  #send(caller: Caller, intent: Intent): void {
     const leader = this.#leader()
     if (!leader) return
     const { identity, as } = caller
     const name = as ?? (identity.kind === 'user' ? identity.name : undefined)
     const request: WatchedRequest = {
       id: this.#random.id(),
-      text: `${userName(identity)}${as ? ` as ${as}` : ''}: ${wish.text}`,
+      text: `${userName(identity)}${as ? ` as ${as}` : ''}: ${intent.text}`,
       by: userName(identity),
       user: name === undefined ? undefined : { name, serial: identity.kind === 'user' ? identity.serial : undefined },
-      about: wish.about,
+      about: intent.about,
     }
-    void this.#requests.track(leader, request.text, () => this.#repeat(leader, request, caller, wish))
+    void this.#requests.track(leader, request.text, () => this.#repeat(leader, request, caller, intent))
   }
 
-  async #repeat(first: SimMachine, request: WatchedRequest, caller: Caller, wish: Wish): Promise<void> {
+  async #repeat(first: SimMachine, request: WatchedRequest, caller: Caller, intent: Intent): Promise<void> {
     const cluster = this.#cluster
     const { rewinds } = cluster
     const removal: Removal = { id: undefined }
@@ -168,12 +169,12 @@ export class RbacUsers {
     for (let attempt = 1; attempt <= ATTEMPTS && cluster.rewinds === rewinds; attempt++) {
       try {
         if (leader) {
-          await wish.perform(this.#enter(leader, request, caller, wish, removal))
+          await intent.perform(this.#enter(leader, request, caller, intent, removal))
           if (attempt > 1) cluster.mark('rbac: a repeated request is done')
           return cluster.rewinds === rewinds ? this.watch.acknowledged(request) : undefined
         }
       } catch (error) {
-        const isRepeatable = wish.repeats === 'creation' || (wish.repeats === 'removal' && removal.id !== undefined)
+        const isRepeatable = intent.repeats === 'creation' || (intent.repeats === 'removal' && removal.id !== undefined)
         const isUnknown = errorCode(error) === 'PROPOSAL_UNKNOWN'
         if (errorCode(error) === 'FORBIDDEN') cluster.mark('rbac: a request is forbidden')
         if (!asksForRetry(error) && !(isUnknown && isRepeatable)) throw error
@@ -186,15 +187,22 @@ export class RbacUsers {
   }
 
   /** @throws {CodedError} FORBIDDEN */
-  #enter(leader: SimMachine, request: WatchedRequest, caller: Caller, wish: Wish, removal: Removal): ControlContext {
+  #enter(
+    leader: SimMachine,
+    request: WatchedRequest,
+    caller: Caller,
+    intent: Intent,
+    removal: Removal,
+  ): ControlContext {
     const context = this.#requests.contextOf(leader)
     const { view, clock } = context
     const rights = rightsOf(view, caller, clock.wallMs())
-    if (!may(rights, wish.action)) throw new CodedError('FORBIDDEN', `the role ${rights.role} may not ${wish.action}`)
+    if (!may(rights, intent.action))
+      throw new CodedError('FORBIDDEN', `the role ${rights.role} may not ${intent.action}`)
     const marked: Proposer = {
       propose: (transaction) => context.proposer.propose(this.watch.mark(transaction, request, rights, view)),
     }
-    const named = { id: request.id, caller, action: wish.action, request: `POST ${wish.text}` }
+    const named = { id: request.id, caller, action: intent.action, request: `POST ${intent.text}` }
     const audited = auditedProposer(marked, { request: named, view, clock })
     const proposer = rights.role === 'admin' ? audited : guardedProposer(audited, view, caller, clock)
     return { ...context, view: visibleView(view, rights), proposer, objectId: request.id, removal }

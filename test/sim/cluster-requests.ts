@@ -32,7 +32,7 @@ export class Requests {
       random: this.#random,
       objectId: this.#random.id(),
       signal: new AbortController().signal,
-      sight: { leaderId: manager.nodeId, reachability: (nodeId) => manager.reachability(nodeId) },
+      observation: { leaderId: manager.nodeId, reachability: (nodeId) => manager.reachability(nodeId) },
     }
   }
 

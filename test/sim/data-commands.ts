@@ -8,7 +8,7 @@ import { removeNode, updateNode } from '../../src/manager/control/cluster/nodes.
 import { updateService } from '../../src/manager/control/services/services.ts'
 import { checkVolumes } from '../../src/manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
-import { pruneVolumes, removeVolume } from '../../src/manager/control/volumes/volume-upkeep.ts'
+import { pruneVolumes, removeVolume } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../src/manager/control/volumes/volumes.ts'
 import { find } from '../../src/manager/store/lookup.ts'
 import { replicas } from '../../src/manager/tasks/service-settings.ts'
@@ -127,7 +127,7 @@ export class DataCommands {
     return this.command(`node update --availability ${Availability}`, this.#host(id), async (context) => {
       const node = context.view.get('node', id)
       if (!node) throw new CodedError('NO_SUCH_OBJECT', 'the node was removed')
-      await updateNode(context, context.sight, id, node.meta.version, { ...node.spec, Availability })
+      await updateNode(context, context.observation, id, node.meta.version, { ...node.spec, Availability })
     })
   }
 
@@ -139,7 +139,7 @@ export class DataCommands {
         // Another user may have promoted the node since it was chosen.
         const node = context.view.get('node', id)
         if (isForced && node?.spec.Role === 'manager' && node.status.state === 'down')
-          await updateNode(context, context.sight, id, node.meta.version, { ...node.spec, Role: 'worker' })
+          await updateNode(context, context.observation, id, node.meta.version, { ...node.spec, Role: 'worker' })
         await removeNode(context, id, isForced)
       },
       () => (isForced ? {} : this.checker.retiring(id)),

@@ -103,7 +103,7 @@ export async function simulateLogs(options: {
     await clock.wait(keeper.beforeRemoval(observed(id), life.signal), CALM_MS)
     const waitedMs = clock.nowMs() - startMs
     hold(waitedMs <= 3_000, 'convergence', `the removal of ${id} has waited ${waitedMs} ms`)
-    if (!engine.links.has(id) && !keeper.shelf.logs.has(id)) unlinked.add(id)
+    if (!engine.links.has(id) && !keeper.store.logs.has(id)) unlinked.add(id)
     if (waitedMs === 3_000 && unlinked.has(id)) owed.delete(id)
     engine.lines.delete(id)
     keeper.onGone(observed(id))
@@ -111,13 +111,13 @@ export async function simulateLogs(options: {
   }
   const removeByHand = (id: string): void => {
     end(id)
-    if (!engine.links.has(id) && !swarmd?.keeper.shelf.logs.has(id)) owed.delete(id)
+    if (!engine.links.has(id) && !swarmd?.keeper.store.logs.has(id)) owed.delete(id)
     engine.lines.delete(id)
     swarmd?.keeper.onGone(observed(id))
     trace(`${id} is removed by hand`)
   }
   const crash = (): void => {
-    for (const id of unlinked) if (!swarmd?.keeper.shelf.logs.has(id)) owed.delete(id)
+    for (const id of unlinked) if (!swarmd?.keeper.store.logs.has(id)) owed.delete(id)
     unlinked.clear()
     killSwarmd()
   }
@@ -174,17 +174,17 @@ export async function simulateLogs(options: {
   if (!swarmd) startSwarmd()
   for (const id of [...running]) finish(id)
   await clock.advance(CALM_MS)
-  const { shelf } = swarmd!.keeper
-  for (const id of owed.keys()) hold(shelf.logs.has(id), 'a noisy service evicts no log of a quiet one', id)
-  for (const [id, log] of shelf.logs) {
-    const blocks = await clock.wait(Promise.all(log.blocks.map((block) => shelf.read(log, block))), CALM_MS)
+  const { store } = swarmd!.keeper
+  for (const id of owed.keys()) hold(store.logs.has(id), 'a noisy service evicts no log of a quiet one', id)
+  for (const [id, log] of store.logs) {
+    const blocks = await clock.wait(Promise.all(log.blocks.map((block) => store.read(log, block))), CALM_MS)
     const lines = blocks.flat()
     const isWhole = blocks.every(({ length }) => length > 0) && lines.length === (owed.get(id) ?? lines.length)
     hold(isWhole && lines.at(-1)!.payload.includes(' bye'), 'convergence', `the log of ${id} is not whole`)
     const deletedUs = (deletedUntilMs.get(log.origin.serviceName) ?? 0) * 1000
     hold(timeOfLine(lines[0]?.payload ?? Buffer.of()) > deletedUs, 'deleted logs stay deleted', id)
   }
-  const strays = [...files.keys()].filter((name) => name.endsWith(LOG_SUFFIX)).length - shelf.logs.size
+  const strays = [...files.keys()].filter((name) => name.endsWith(LOG_SUFFIX)).length - store.logs.size
   hold(
     strays === 0 && engine.links.size === 0,
     'convergence',
@@ -192,7 +192,7 @@ export async function simulateLogs(options: {
   )
   killSwarmd()
   const digest = createHash('sha256')
-    .update([...events, ...shelf.logs.keys()].join())
+    .update([...events, ...store.logs.keys()].join())
     .digest('hex')
     .slice(0, 16)
   const virtualMs = Math.round(clock.nowMs())

@@ -177,7 +177,7 @@ export class Stage {
     })
   }
 
-  /** Runs `fault`, which must mend what it breaks, and gives the cluster time to recover. */
+  /** Runs `fault`, which must repair what it breaks, and gives the cluster time to recover. */
   async withFault({ host }: SimMachine, what: string, fault: () => Promise<void>): Promise<void> {
     this.#options.setCalm(false)
     this.cluster.trace(host, what)

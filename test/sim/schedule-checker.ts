@@ -20,7 +20,7 @@ export interface Ledger {
   readonly dueTimes: readonly number[]
   /** since when the due times count; undefined during a pause */
   readonly sinceMs: number | undefined
-  /** no due time before it may get a fate */
+  /** no due time before it may get an outcome */
   readonly earliestMs: number
   readonly owed: readonly number[]
   readonly fates: ReadonlyMap<number, string>

@@ -146,7 +146,7 @@ t.test('a dropped WireGuard port is avoided on encrypted networks only', async (
   await whole(t)
 })
 
-t.test('an MTU black hole is avoided and measured, and the advice mends it under running tasks', async (t) => {
+t.test('an MTU black hole is avoided and measured, and the advice repairs it under running tasks', async (t) => {
   const before = await containerOf('web', n3)
   // As on a real cable: a veth would carry many segments as one packet.
   for (const host of lab.hosts) await run(host, 'ip link set eth0 gso_max_segs 1')
@@ -166,7 +166,7 @@ t.test('an MTU black hole is avoided and measured, and the advice mends it under
   await run(n3, 'ip link set eth0 mtu 1500')
 })
 
-t.test('a forward policy of drop is told by status and network check, and the advice mends it', async (t) => {
+t.test('a forward policy of drop is told by status and network check, and the advice repairs it', async (t) => {
   await firewall(n2, 'type filter hook forward priority 0; policy drop; ct state established,related accept')
   t.equal(await fromClient(`http://${n2.address}:8080/`), 'failed')
   const { Cause } = await told(t, /node n2 has a firewall/)

@@ -51,13 +51,13 @@ const AT: Readonly<Record<string, Attachment>> = {
   inner: { networkId: 'inner', addresses: ['10.0.3.9/24'], aliases: [] },
 }
 
-interface Wishes {
+interface Needs {
   readonly ports?: readonly PortConfig[]
   readonly predefined?: string
   readonly spec?: ContainerSpec
 }
 
-function resolvedOf(names: readonly string[], { ports, predefined, spec }: Wishes = {}) {
+function resolvedOf(names: readonly string[], { ports, predefined, spec }: Needs = {}) {
   const Networks = [...names.filter((name) => name !== 'ingress'), ...(predefined ? [predefined] : [])]
   const task = {
     ...makeTask({
@@ -70,7 +70,7 @@ function resolvedOf(names: readonly string[], { ports, predefined, spec }: Wishe
   return { ...makeResolvedTask(task), networks: NETWORKS }
 }
 
-const plan = (names: readonly string[], wishes?: Wishes) => containerNetworks(resolvedOf(names, wishes), FACTS)
+const plan = (names: readonly string[], needs?: Needs) => containerNetworks(resolvedOf(names, needs), FACTS)
 const IFNAME = 'com.docker.network.endpoint.ifname'
 const HOST_PORT: PortConfig = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }
 
@@ -356,8 +356,8 @@ async function networksOn(t: Test, apiVersion: string) {
 }
 
 t.test('the driver of older engines learns how many links a container gets', async (t) => {
-  const counts = (names: readonly string[], wishes?: Wishes) =>
-    withSiblings(plan(names, wishes)!).map(([name, { DriverOpts }]) => [name, DriverOpts?.[ENDPOINT_SIBLINGS_KEY]])
+  const counts = (names: readonly string[], needs?: Needs) =>
+    withSiblings(plan(names, needs)!).map(([name, { DriverOpts }]) => [name, DriverOpts?.[ENDPOINT_SIBLINGS_KEY]])
   t.strictSame(counts(['front']), [
     ['front-net', '2'],
     ['swarmctl_egress', '2'],

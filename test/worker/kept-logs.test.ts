@@ -15,7 +15,7 @@ import { costOf, evictions, type HeldLog, ownerOf, SERVICE_SHARE } from '../../s
 import { KeptLines } from '../../src/worker/logs/kept-lines.ts'
 import { LogPacker } from '../../src/worker/logs/log-file.ts'
 import { logFolder } from '../../src/worker/logs/log-folder.ts'
-import { LogShelf } from '../../src/worker/logs/log-shelf.ts'
+import { LogStore } from '../../src/worker/logs/log-store.ts'
 import { taskLogStream } from '../../src/worker/logs/log-streams.ts'
 import { containerOf, logLine, memoryFolder } from '../sim/simulated-logs.ts'
 import { damageFile, filesBelow } from '../support/file-damage.ts'
@@ -78,16 +78,16 @@ t.test('a crash loop leaves about 2,500 logs, however small', async (t) => {
   t.equal(evictions(logs, { sizeBytes: 2 ** 30, ageMs: 1 }, 0).length, 500)
 })
 
-async function put(shelf: LogShelf, taskId: string, lines: readonly Buffer[], roomBytes = 100_000): Promise<void> {
+async function put(store: LogStore, taskId: string, lines: readonly Buffer[], roomBytes = 100_000): Promise<void> {
   const packer = new LogPacker(roomBytes)
   for (const frame of new FrameReader().push(Buffer.concat(lines))!) packer.add(frame)
   const packed = packer.finish({ taskId, serviceId: 's', serviceName: 'web', slot: 1 }, 0)
-  if (packed) await shelf.add(packed.log, packed.bytes, BOUNDS, 0)
+  if (packed) await store.add(packed.log, packed.bytes, BOUNDS, 0)
 }
 
-async function read(shelf: LogShelf, options: LogOptions): Promise<string[]> {
-  const logs = [...shelf.logs.values()]
-  const lines = await KeptLines.open({ shelf, search: new LogSearch(new SystemClock()), logs, options, signal })
+async function read(store: LogStore, options: LogOptions): Promise<string[]> {
+  const logs = [...store.logs.values()]
+  const lines = await KeptLines.open({ store, search: new LogSearch(new SystemClock()), logs, options, signal })
   const texts: string[] = []
   for await (const portion of lines.read(options.tail === undefined ? undefined : await lines.tail(options.tail)))
     texts.push(...portion.map(({ payload }) => messageOf(payload, true).trimEnd()))
@@ -104,49 +104,49 @@ t.test('many logs read as their sorted lines do, with tail, since, until and gre
     limit,
     fc.boolean(),
     async (logs, tail, since, until, greps) => {
-      const shelf = new LogShelf(memoryFolder(), silentLog)
+      const store = new LogStore(memoryFolder(), silentLog)
       const byTime = (a: number, b: number): number => a - b
       // The padding gives a block three lines.
       const lineAt = (second: number): Buffer => logLine(second * 1000, String(second).padEnd(20_000))
-      for (const [n, own] of logs.entries()) await put(shelf, `t${n}`, own.toSorted(byTime).map(lineAt))
+      for (const [n, own] of logs.entries()) await put(store, `t${n}`, own.toSorted(byTime).map(lineAt))
       const wanted = logs.flat().filter((at) => at >= since && at <= (until || 99) && (!greps || at % 2 === 0))
       const expected = wanted.sort(byTime).slice(Math.max(0, wanted.length - (tail ?? 99)))
       const grep = greps ? { grep: { pattern: '[02468] ', ignoreCase: false } } : {}
       const options = { ...ALL, ...grep, tail, since: String(since), until: String(until) }
-      return (await read(shelf, options)).join() === expected.join()
+      return (await read(store, options)).join() === expected.join()
     },
   )
   await t.resolves(fc.assert(agrees, { numRuns: 40 }))
 })
 
 t.test('since tells nanoseconds apart, and a clock that was set back changes no order', async (t) => {
-  const shelf = new LogShelf(memoryFolder(), silentLog)
-  await put(shelf, 't1', [logLine(5_000, 'a'), logLine(2_000, 'b'), logLine(6_000, 'c')])
-  t.same(await read(shelf, ALL), ['a', 'b', 'c'])
-  t.same(await read(shelf, { ...ALL, since: '6.000000000' }), ['c'])
-  t.same(await read(shelf, { ...ALL, since: '6.000000001' }), [])
+  const store = new LogStore(memoryFolder(), silentLog)
+  await put(store, 't1', [logLine(5_000, 'a'), logLine(2_000, 'b'), logLine(6_000, 'c')])
+  t.same(await read(store, ALL), ['a', 'b', 'c'])
+  t.same(await read(store, { ...ALL, since: '6.000000000' }), ['c'])
+  t.same(await read(store, { ...ALL, since: '6.000000001' }), [])
 })
 
 t.test('a log that outgrows its room keeps its end', async (t) => {
-  const shelf = new LogShelf(memoryFolder(), silentLog)
+  const store = new LogStore(memoryFolder(), silentLog)
   const numbers = Array.from({ length: 3_000 }, (_, n) => String(n))
   await put(
-    shelf,
+    store,
     't1',
     numbers.map((text, at) => logLine(at, text)),
     4_096,
   )
-  const kept = await read(shelf, ALL)
+  const kept = await read(store, ALL)
   t.ok(kept.length > 100 && kept.length < 1_000)
   t.same(kept, numbers.slice(-kept.length))
 })
 
 t.test('files are for root only; a restart sets aside those that are damaged or unknown', async (t) => {
   const path = join(t.testdir(), 'logs')
-  const opened = async (): Promise<LogShelf> => {
-    const shelf = new LogShelf(logFolder(path, new SystemClock()), silentLog)
-    await shelf.load()
-    return shelf
+  const opened = async (): Promise<LogStore> => {
+    const store = new LogStore(logFolder(path, new SystemClock()), silentLog)
+    await store.load()
+    return store
   }
   const first = await opened()
   for (const id of ['whole', 'cut', 'empty']) await put(first, id, [logLine(1, id)])

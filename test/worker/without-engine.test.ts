@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { RestartPolicy } from '../../src/api/spec.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
-import { type Fate, fateWithoutEngine } from '../../src/worker/without-engine.ts'
+import { type Outcome, outcomeWithoutEngine } from '../../src/worker/without-engine.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 
 const CONTAINER: ObservedContainer = {
@@ -17,11 +17,11 @@ const CONTAINER: ObservedContainer = {
   ports: [],
 }
 
-function fateOfListener(RestartPolicy: RestartPolicy, hasLiveRestore: boolean): Fate {
+function fateOfListener(RestartPolicy: RestartPolicy, hasLiveRestore: boolean): Outcome {
   const task = aTask('t', 's', { spec: { ContainerSpec: { Image: 'busybox' }, RestartPolicy } })
   const status = { ...statusOf('running'), listeningPorts: [80] }
   const known = { taskId: 't', task, status, container: CONTAINER, hasTriedStart: true, hasStep: false }
-  return fateWithoutEngine(known, false, { hasLiveRestore, isShuttingDown: false })
+  return outcomeWithoutEngine(known, false, { hasLiveRestore, isShuttingDown: false })
 }
 
 t.test('a program that may have completed waits for its exit code, also if it has listened', async (t) => {

@@ -140,9 +140,9 @@ function slotsOf<K>(
   const isKept = ({ DesiredState }: TaskJson): boolean => rank(DesiredState) > 0
   const history = groupBy(outdated.filter(isKept), key)
   // The callers have left out the tasks of nodes that are down.
-  const sight = { nowMs: wallMs, isNodeDown: () => false }
+  const observation = { nowMs: wallMs, isNodeDown: () => false }
   return [...groupBy(tasks.filter(isKept), key)].map(([place, own]) =>
-    slotCondition(own.map(slotTask), { ...sight, history: history.get(place)?.map(slotTask) }),
+    slotCondition(own.map(slotTask), { ...observation, history: history.get(place)?.map(slotTask) }),
   )
 }
 

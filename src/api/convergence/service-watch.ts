@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../docker-json.ts'
 import { hookTimeMs } from '../hooks/task-hooks.ts'
 import { type AwaitedService, awaitedText } from '../observe/task-wait.ts'
@@ -115,7 +115,7 @@ export class ServiceWatch {
   readonly #onTrial = new Set<string>()
   /** The managers' wall time, less the caller's time. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
-  readonly #standstill = new Standstill()
+  readonly #noProgress = new NoProgressTimer()
 
   constructor(options: WatchOptions) {
     this.#options = options
@@ -176,7 +176,7 @@ export class ServiceWatch {
     const awaited = tasks
       .flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs)))
       .some(({ Name }) => isAwaited?.get(Name))
-    const lastedMs = this.#standstill.lastedMs(
+    const lastedMs = this.#noProgress.lastedMs(
       `${stage.kind} ${awaited} ${service.UpdateStatus?.State} ${states.join()}`,
       nowMs,
     )
@@ -188,7 +188,7 @@ export class ServiceWatch {
     if (service.JobStatus && live.some(({ Status }) => Status.State === 'running')) return undefined
     const held = updateWait(service)
     const isStarting = held !== undefined || live.some(({ Status }) => Status.State !== 'running')
-    const limitMs = (isStarting ? STANDSTILL_MS : PLACEMENT_TIMEOUT_MS) + plannedPauseMs(service)
+    const limitMs = (isStarting ? NO_PROGRESS_MS : PLACEMENT_TIMEOUT_MS) + plannedPauseMs(service)
     if (lastedMs < limitMs) return undefined
     const unready = stage.kind === 'coming' && stage.wait?.For === 'readiness' ? stage.why : ''
     const why =
@@ -196,7 +196,7 @@ export class ServiceWatch {
       (service.Problem?.Message ?? '')
     return {
       kind: 'failed',
-      reason: `${standstillText(limitMs)}${isStarting ? '' : ', and no task is starting'}${why && `: ${why}`}`,
+      reason: `${noProgressText(limitMs)}${isStarting ? '' : ', and no task is starting'}${why && `: ${why}`}`,
       next: `The cluster keeps the change: \`swarmctl why ${service.Spec.Name ?? service.ID}\` shows what it waits for`,
     }
   }

@@ -40,7 +40,7 @@ export interface SlotFacts<T extends SlotTask> {
   readonly ended: T | undefined
 }
 
-export interface SlotSight<T extends SlotTask> {
+export interface SlotObservation<T extends SlotTask> {
   /** wall time of the managers */
   readonly nowMs: number
   readonly isNodeDown: (nodeId: string) => boolean
@@ -53,10 +53,13 @@ const START_PERIOD_HINT =
   'Its health check gives up before it has ever passed. If the program only starts slowly, raise start_period (--health-start-period).'
 
 /** @param tasks of one slot, in any order; at least one */
-export function slotCondition<T extends SlotTask>(tasks: readonly T[], sight: SlotSight<T>): SlotCondition<T> {
+export function slotCondition<T extends SlotTask>(
+  tasks: readonly T[],
+  observation: SlotObservation<T>,
+): SlotCondition<T> {
   const sorted = tasks.toSorted(oldestFirst)
   const task = sorted.findLast(isWanted) ?? sorted.at(-1)!
-  const serving = sorted.findLast((one) => serves(one) && !sight.isNodeDown(one.nodeId))
+  const serving = sorted.findLast((one) => serves(one) && !observation.isNodeDown(one.nodeId))
   const ended = sorted.findLast(hasExited)
   const facts = { task, serving, ended }
   // The managers create a slot's next task in the same transaction that shuts down the last one.
@@ -65,20 +68,20 @@ export function slotCondition<T extends SlotTask>(tasks: readonly T[], sight: Sl
   if (task.desiredState === 'complete' && task.status.state === 'complete') return { ...facts, kind: 'complete' }
 
   // A task that a wrong clock has dated would have to prove itself until that date.
-  if (serving === task && parseTime(task.meta.createdAt) > sight.nowMs + MISDATED_MS)
+  if (serving === task && parseTime(task.meta.createdAt) > observation.nowMs + MISDATED_MS)
     return { ...facts, kind: 'serving', provenAtMs: 0 }
 
-  const all = sight.history ? [...sight.history, ...sorted].sort(oldestFirst) : sorted
+  const all = observation.history ? [...observation.history, ...sorted].sort(oldestFirst) : sorted
   // Successors that have failed beside a task that serves on have done the slot no harm.
   const others = serving === task ? all.slice(0, all.indexOf(task)) : all.filter((one) => one !== task)
-  const series = failureSeries([...others, task], sight.nowMs)
+  const series = failureSeries([...others, task], observation.nowMs)
   if (series && series.times >= FAILURES_IN_A_LOOP) {
-    const recoversAtMs = serving === task ? recoveryTimeMs(series, task, sight.nowMs) : undefined
-    if (recoversAtMs === undefined || recoversAtMs > sight.nowMs)
+    const recoversAtMs = serving === task ? recoveryTimeMs(series, task, observation.nowMs) : undefined
+    if (recoversAtMs === undefined || recoversAtMs > observation.nowMs)
       return { ...facts, kind: 'failing', series, recoversAtMs }
   }
   if (serving) return { ...facts, kind: 'serving', provenAtMs: serving === task ? proofTimeMs(series, task) : 0 }
-  const wait = taskWait(task, sight.nowMs)
+  const wait = taskWait(task, observation.nowMs)
   return wait ? { ...facts, kind: 'waiting', wait } : { ...facts, kind: 'starting' }
 }
 

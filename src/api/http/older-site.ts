@@ -20,7 +20,7 @@ export function olderSite(site: Site): Site {
 }
 
 /** What an older proxy does with a route, as text for users; undefined if it serves all of it. */
-export function olderFate({
+export function olderOutcome({
   when,
   steps,
   tls,

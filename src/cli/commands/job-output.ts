@@ -4,8 +4,8 @@ import type { Writable } from 'node:stream'
 import type { JobJson, RunJson, RunLogJson } from '../../api/cron/json.ts'
 import type { Timer } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
 import { poll } from '../../lib/poll.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { Context } from '../command.ts'
 import { DaemonError } from '../docker/client.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
@@ -74,7 +74,7 @@ async function endOfRun(
 ): Promise<RunJson> {
   const interrupted = context.interrupted()
   const reader = new RetryingReader(context.clock)
-  const standstill = new Standstill()
+  const noProgress = new NoProgressTimer()
   const goesOn = `run ${number} goes on: \`${PROGRAM} job history ${job}\` shows how it ends`
   let told = ''
   const ended = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
@@ -88,8 +88,8 @@ async function endOfRun(
     if (obstacle !== '' && obstacle !== told) context.stderr.write(`run ${number} waits: ${obstacle}\n`)
     told = obstacle
     // A job works as long as it needs, but a task that cannot start may wait for ever.
-    if (standstill.lastedMs(`${obstacle} ${run.Logs?.length}`, reader.nowMs()) >= STANDSTILL_MS && obstacle !== '')
-      throw new CliError(`${standstillText(STANDSTILL_MS)}: ${obstacle}\n${goesOn}`)
+    if (noProgress.lastedMs(`${obstacle} ${run.Logs?.length}`, reader.nowMs()) >= NO_PROGRESS_MS && obstacle !== '')
+      throw new CliError(`${noProgressText(NO_PROGRESS_MS)}: ${obstacle}\n${goesOn}`)
     return undefined
   })
   if (ended) return ended

@@ -1,8 +1,8 @@
 // `swarmctl node update --detach=false` waits until a drained node's tasks have left and its volumes have moved, and shows the progress.
 
 import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds } from '../../api/retirement.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
 import { poll } from '../../lib/poll.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { Context } from '../command.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'
@@ -26,7 +26,7 @@ export async function followDrain(context: Context, nodeId: string, name: string
         `the drain has begun, but the managers cannot report its progress: upgrade swarmd there, or watch \`${PROGRAM} node ps ${name}\` and \`${PROGRAM} volume ls\``,
       )
     })
-  const standstill = new Standstill()
+  const noProgress = new NoProgressTimer()
   let first: readonly HoldJson[] | undefined
   let shown: readonly HoldJson[] = []
   const isEmpty = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
@@ -38,8 +38,8 @@ export async function followDrain(context: Context, nodeId: string, name: string
     first ??= Holds
     const lasting = lastingHolds(Holds, first)
     if (lasting.length > 0) throw new CliError(`node ${name} is drained, but not empty:\n${holdsText(lasting)}`)
-    if (standstill.lastedMs(holdsProgress(Holds), context.clock.nowMs()) >= STANDSTILL_MS) {
-      throw new CliError(`node ${name} is drained, but ${standstillText(STANDSTILL_MS)}:\n${holdsText(Holds)}`)
+    if (noProgress.lastedMs(holdsProgress(Holds), context.clock.nowMs()) >= NO_PROGRESS_MS) {
+      throw new CliError(`node ${name} is drained, but ${noProgressText(NO_PROGRESS_MS)}:\n${holdsText(Holds)}`)
     }
     const staying = new Set(Holds.map(({ Subject }) => Subject))
     for (const { Subject } of shown) if (!staying.has(Subject)) display.update({ id: Subject, action: 'has left' })

@@ -3,7 +3,7 @@
 
 import { type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
 import { sleep } from '../../lib/clock.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
 import type { Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -39,7 +39,7 @@ async function showHolds(
   { holdsPath, node }: Retirement,
   over: AbortSignal,
 ): Promise<void> {
-  const standstill = new Standstill()
+  const noProgress = new NoProgressTimer()
   const shown = new Map<string, string>()
   for (await sleep(clock, POLL_MS, over); !over.aborted; await sleep(clock, POLL_MS, over)) {
     // An older daemon cannot tell. Other errors also end the request itself, if they last.
@@ -52,9 +52,9 @@ async function showHolds(
       if (shown.get(Subject) !== State) stderr.write(`Waiting for ${Subject}: ${State}\n`)
       shown.set(Subject, State)
     }
-    if (standstill.lastedMs(holdsProgress(Holds), clock.nowMs()) >= STANDSTILL_MS) {
+    if (noProgress.lastedMs(holdsProgress(Holds), clock.nowMs()) >= NO_PROGRESS_MS) {
       const why = Holds.length > 0 ? `:\n${holdsText(Holds)}` : ''
-      throw new CliError(`${node} has not left the swarm: ${standstillText(STANDSTILL_MS)}${why}`)
+      throw new CliError(`${node} has not left the swarm: ${noProgressText(NO_PROGRESS_MS)}${why}`)
     }
   }
 }

@@ -1,8 +1,8 @@
 // `swarmctl route renew` replaces the certificate of a host now, and waits for the result of the first attempt.
 
 import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
+import { NO_PROGRESS_MS, noProgressText } from '../../lib/no-progress.ts'
 import { poll } from '../../lib/poll.ts'
-import { STANDSTILL_MS, standstillText } from '../../lib/standstill.ts'
 import type { Command, Context } from '../command.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -24,7 +24,7 @@ async function renewed(context: Context, host: string): Promise<CertificateJson>
   const reader = new RetryingReader(clock)
   const interrupted = context.interrupted()
   const told = new Set<string>()
-  const renewed = await poll(clock, { everyMs: POLL_MS, withinMs: STANDSTILL_MS, signal: interrupted }, async () => {
+  const renewed = await poll(clock, { everyMs: POLL_MS, withinMs: NO_PROGRESS_MS, signal: interrupted }, async () => {
     const routes = await reader.read(() => client.json<RouteJson[]>('GET', '/swarmd/routes'))
     if (!routes) return undefined
     const { Certificate, Problems = [] } = routes.find((route) => route.Host === host && route.Certificate) ?? {}
@@ -39,7 +39,7 @@ async function renewed(context: Context, host: string): Promise<CertificateJson>
   })
   if (renewed) return renewed
   if (interrupted.aborted) throw new CliError('the renewal continues in the background')
-  throw new CliError(`${standstillText(STANDSTILL_MS)}: the renewal continues in the background`)
+  throw new CliError(`${noProgressText(NO_PROGRESS_MS)}: the renewal continues in the background`)
 }
 
 export const routeRenewCommand: Command = {

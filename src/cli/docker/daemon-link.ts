@@ -4,12 +4,12 @@ import { type ClientRequest, IncomingMessage, request } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
 import type { Clock } from '../../lib/clock.ts'
 import { writeExactJson } from '../../lib/exact-json.ts'
-import { limitText, STANDSTILL_MS } from '../../lib/standstill.ts'
+import { limitText, NO_PROGRESS_MS } from '../../lib/no-progress.ts'
 import type { Filters } from '../line/flags.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
 import type { RequestTarget } from './dial.ts'
-import { Pulse, SILENCE_MS } from './pulse.ts'
+import { LivenessProbe, SILENCE_MS } from './liveness-probe.ts'
 
 export interface RequestOptions {
   readonly query?: Readonly<Record<string, string | boolean | undefined>>
@@ -19,7 +19,7 @@ export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal
   /**
-   * By default, the answer must begin within STANDSTILL_MS, and the daemon must show its pulse until the answer ends.
+   * By default, the answer must begin within NO_PROGRESS_MS, and the daemon must answer liveness probes until the answer ends.
    * - `long`: the answer may begin at any time
    * - `endless`: once the answer has begun, only the user or the daemon ends it
    */
@@ -38,7 +38,7 @@ export class DaemonLink {
   readonly #address: Address
   readonly #isTls: boolean
   readonly #clock: Clock
-  readonly #pulse: Pulse
+  readonly #probe: LivenessProbe
   #target: Promise<RequestTarget> | undefined
 
   constructor(address: Address, clock: Clock) {
@@ -48,7 +48,7 @@ export class DaemonLink {
     this.#clock = clock
     // Pings have their own target, so that they never queue behind the requests that they watch.
     let pinged: Promise<RequestTarget> | undefined
-    this.#pulse = new Pulse(clock, async (signal) => {
+    this.#probe = new LivenessProbe(clock, async (signal) => {
       pinged ??= this.#newTarget()
       const sent = request({ ...(await pinged), path: '/_ping', signal })
       return new Promise((resolve, reject) => {
@@ -85,7 +85,7 @@ export class DaemonLink {
       ...(upgrade && { Connection: 'Upgrade', Upgrade: 'tcp' }),
       ...options.headers,
     }
-    if (this.#pulse.hasStopped) throw this.#frozen()
+    if (this.#probe.hasStopped) throw this.#frozen()
     return new Promise((resolve, reject) => {
       const sent = request({
         ...target,
@@ -114,11 +114,11 @@ export class DaemonLink {
 
   /** Ends the request, or the stream of its answer, with a SilenceError when its time is up. */
   #watch(sent: ClientRequest, { lasts, body }: RequestOptions): void {
-    const { hear } = this.#pulse
+    const { hear } = this.#probe
     let open: ClientRequest | IncomingMessage | Duplex = sent
-    const unwatch = this.#pulse.watch(() => open.destroy(this.#frozen(sent.method)))
+    const unwatch = this.#probe.watch(() => open.destroy(this.#frozen(sent.method)))
     const late =
-      lasts === 'long' ? undefined : this.#clock.setTimer(STANDSTILL_MS, () => sent.destroy(this.#unanswered(sent)))
+      lasts === 'long' ? undefined : this.#clock.setTimer(NO_PROGRESS_MS, () => sent.destroy(this.#unanswered(sent)))
     const begin = (answer: IncomingMessage | Duplex): void => {
       open = answer
       hear()
@@ -149,7 +149,7 @@ export class DaemonLink {
 
   #unanswered({ method, path }: Pick<ClientRequest, 'method' | 'path'>): SilenceError {
     return new SilenceError(
-      `the daemon at ${this.host} runs, but has not answered ${method} ${path.split('?')[0]} for ${limitText(STANDSTILL_MS)}: its Docker Engine or another node may hang`,
+      `the daemon at ${this.host} runs, but has not answered ${method} ${path.split('?')[0]} for ${limitText(NO_PROGRESS_MS)}: its Docker Engine or another node may hang`,
     )
   }
 }

@@ -7,7 +7,7 @@ import { jobEvents } from '../../manager/control/events/job-events.ts'
 import { type OwnedEvent, ownedEvent } from '../../manager/control/events/shown-events.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
 import type { StateAccess } from './access/state-access.ts'
-import { sightOf } from './node-state.ts'
+import { observationOf } from './node-state.ts'
 
 const KEPT_EVENTS = 256
 
@@ -49,7 +49,7 @@ export class EventHub {
       })
       this.#source = { view: state.view, stop }
     }
-    const leaderId = sightOf(state).leaderId
+    const leaderId = observationOf(state).leaderId
     if (leaderId === undefined || leaderId === this.#leaderId) return
     const before = this.#leaderId
     this.#leaderId = leaderId

@@ -2,7 +2,7 @@
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { ManagerSight } from '../../manager/render/render.ts'
+import type { ManagerObservation } from '../../manager/render/render.ts'
 import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'
 
 /** This machine's membership of a cluster. It may change at any time, so read it again for each request and after each `await`. */
@@ -113,6 +113,6 @@ export function swarmHeader(state: ClusterState): string {
   return local === 'active' ? `active/${state.kind}` : local
 }
 
-export function sightOf(state: ManagerState): ManagerSight {
+export function observationOf(state: ManagerState): ManagerObservation {
   return { leaderId: state.isLeader ? state.nodeId : state.leader?.nodeId, reachability: state.reachability }
 }

@@ -1,5 +1,5 @@
 // A small file that nothing else can replace, such as a key, has a copy beside it. Each write gives both a checksum and the next serial
-// number. So if one of them is missing, damaged or older, swarmd's start mends it from the other, and readers need not know the copy.
+// number. So if one of them is missing, damaged or older, swarmd's start repairs it from the other, and readers need not know the copy.
 
 import { readFile, rm } from 'node:fs/promises'
 import { checked, withChecksum } from '../../lib/checksum.ts'
@@ -44,10 +44,10 @@ export async function removeMirrored(path: string): Promise<void> {
 }
 
 /**
- * Call this before the file is read or written. Only if the file itself needs mending, a full disk is an error.
+ * Call this before the file is read or written. Only if the file itself needs repair, a full disk is an error.
  * @returns false, and changes nothing, if neither the file nor its copy is usable
  */
-export async function mendMirrored(file: MirroredFile, clock: Clock, log: Log): Promise<boolean> {
+export async function repairMirrored(file: MirroredFile, clock: Clock, log: Log): Promise<boolean> {
   const [own, copy] = await versionsOf(file.path)
   const { text = '' } = own
   const isForeign = checked(text).kind === 'unchecked' && file.isValid(text)

@@ -18,7 +18,7 @@ import {
   encodeService,
   encodeTask,
 } from '../../manager/render/render.ts'
-import { type ManagerState, sightOf } from '../api/node-state.ts'
+import { type ManagerState, observationOf } from '../api/node-state.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { Sample } from '../metrics/node-facts.ts'
 import { readinessOf } from '../metrics/readiness.ts'
@@ -43,7 +43,7 @@ const ENCODERS: {
   readonly [K in ObjectKind]: ((object: ObjectsByKind[K], state: ManagerState) => string) | undefined
 } = {
   cluster: encodeClusterInfo,
-  node: (node, state) => encodeNode(node, sightOf(state)),
+  node: (node, state) => encodeNode(node, observationOf(state)),
   service: (service) => encodeService(service),
   task: (task, { view }) => encodeTask(view, task),
   network: (network) => encodeNetwork(network),

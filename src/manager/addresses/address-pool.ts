@@ -145,13 +145,13 @@ export class AddressPool {
   /**
    * Takes one address of each address family of the network and returns them as CIDR texts. undefined if one is not
    * available; then none is taken.
-   * @param wished addresses to take, at most one of each family; of other families, any free address is taken
+   * @param requested addresses to take, at most one of each family; of other families, any free address is taken
    * @param kept addresses that the holder already has, as CIDR texts: it gets no new address of the same family
    */
   take(
     holder: string,
     region: Region,
-    wished: readonly string[] = [],
+    requested: readonly string[] = [],
     kept: readonly string[] = [],
   ): readonly string[] | undefined {
     const given: string[] = []
@@ -160,8 +160,9 @@ export class AddressPool {
       const pools = this.#pools.filter((pool) => pool.cidr.family === family)
       if (pools.length === 0) continue
       const [own] = kept.filter((text) => addressOfCidr(text)?.family === family)
-      const wish = wished.find((text) => parseAddress(text)?.family === family)
-      const address = own ?? (wish === undefined ? this.#takeOne(pools, holder, region) : this.#takeThis(wish, holder))
+      const wanted = requested.find((text) => parseAddress(text)?.family === family)
+      const address =
+        own ?? (wanted === undefined ? this.#takeOne(pools, holder, region) : this.#takeThis(wanted, holder))
       if (address === undefined) {
         for (const one of taken) this.free(one, holder)
         return undefined
@@ -227,9 +228,9 @@ export class AddressPool {
     return undefined
   }
 
-  #takeThis(wish: string, holder: string): string | undefined {
-    const found = this.#find(wish)
-    return found?.segment.takeThis(found.address.value, holder) ? `${wish}/${found.cidr.prefix}` : undefined
+  #takeThis(wanted: string, holder: string): string | undefined {
+    const found = this.#find(wanted)
+    return found?.segment.takeThis(found.address.value, holder) ? `${wanted}/${found.cidr.prefix}` : undefined
   }
 
   #find(text: string): { readonly segment: Segment; readonly address: IpAddress; readonly cidr: Cidr } | undefined {

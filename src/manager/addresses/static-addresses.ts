@@ -21,27 +21,27 @@ function staticAddressOn(labels: Labels | undefined, network: Network): StaticAd
 /**
  * The addresses that the service asks for on this network, at most one of each family; empty if any address will do.
  */
-export function wishedAddresses(labels: Labels | undefined, network: Network | undefined): readonly string[] {
+export function requestedAddresses(labels: Labels | undefined, network: Network | undefined): readonly string[] {
   return (network && staticAddressOn(labels, network)?.addresses) ?? []
 }
 
 /** Whether the service has the addresses that it asks for on this network. */
-export function hasWished(service: Service, network: Network | undefined): boolean {
+export function hasRequested(service: Service, network: Network | undefined): boolean {
   const held = new Set(
     (service.endpoint?.virtualIps ?? []).flatMap(({ networkId, address }) =>
       networkId === network?.id ? [addressOnly(address)] : [],
     ),
   )
-  return wishedAddresses(service.spec.Labels, network).every((address) => held.has(address))
+  return requestedAddresses(service.spec.Labels, network).every((address) => held.has(address))
 }
 
 /**
  * The current addresses that a service keeps: those that it asks for, and those of address families for which it asks
  * for no specific address.
  */
-export function addressesThatStay(held: readonly string[], wished: readonly string[]): readonly string[] {
-  const families = new Set(wished.map(familyOf))
-  return held.filter((cidr) => wished.includes(addressOnly(cidr)) || !families.has(familyOf(cidr)))
+export function addressesThatStay(held: readonly string[], requested: readonly string[]): readonly string[] {
+  const families = new Set(requested.map(familyOf))
+  return held.filter((cidr) => requested.includes(addressOnly(cidr)) || !families.has(familyOf(cidr)))
 }
 
 /** Why one of these addresses cannot be used on the network, as text for users; undefined if all can. */
@@ -102,7 +102,7 @@ export function rival(
 ): string | undefined {
   for (const service of view.servicesUsingNetwork(network.id)) {
     if (service.id === serviceId) continue
-    const both = wishedAddresses(service.spec.Labels, network).find((address) => addresses.includes(address))
+    const both = requestedAddresses(service.spec.Labels, network).find((address) => addresses.includes(address))
     if (both !== undefined) {
       return `address ${both} of network ${networkName(network, network.id)} is requested by service ${service.spec.Name ?? service.id}`
     }

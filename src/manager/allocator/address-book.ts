@@ -84,7 +84,7 @@ export class AddressBook {
    * Takes one address of each address family of the network and returns them as CIDR texts; undefined if one is not
    * available. The addresses stay reserved for `holder` until `settle`.
    * @param key the allocator's work item (a service or an attachment) whose proposals will contain the addresses
-   * @param wished addresses to take, instead of any free ones
+   * @param requested addresses to take, instead of any free ones
    * @param kept addresses that the holder already has: it gets no new address of the same family
    */
   take(
@@ -93,10 +93,10 @@ export class AddressBook {
     region: Region,
     key: string,
     holder: Pick<StoreObject, 'kind' | 'id'>,
-    wished: readonly string[] = [],
+    requested: readonly string[] = [],
     kept: readonly string[] = [],
   ) {
-    const addresses = this.#pool(view, networkId)?.take(holder.id, region, wished, kept)
+    const addresses = this.#pool(view, networkId)?.take(holder.id, region, requested, kept)
     if (!addresses || (holder.kind !== 'task' && holder.kind !== 'service')) return undefined
     const list = this.#reserved.get(key) ?? []
     for (const address of addresses) {

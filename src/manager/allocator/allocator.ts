@@ -19,9 +19,9 @@ import { reportedRoutes } from '../addresses/reported-routes.ts'
 import {
   addressesThatStay,
   addressHolder,
-  hasWished,
+  hasRequested,
+  requestedAddresses,
   unsuitableAddress,
-  wishedAddresses,
 } from '../addresses/static-addresses.ts'
 import { allocateNetwork } from '../addresses/subnets.ts'
 import { networkName, networksOfTask, networksWithVip, wantedNetwork } from '../addresses/wanted-networks.ts'
@@ -169,9 +169,9 @@ export class Allocator implements Controller {
     const task = view.get('task', key.slice(ATTACHMENT.length))
     if (!task || !isNew(task)) return NOTHING
     const [wanted] = task.spec.Networks ?? []
-    const { Target: networkId = '', Aliases: aliases = [], Addresses: wished = [] } = wanted ?? {}
+    const { Target: networkId = '', Aliases: aliases = [], Addresses: requested = [] } = wanted ?? {}
     const network = wantedNetwork(view, networkId, aliases)
-    const addresses = network.isNodeLocal ? [] : this.#addresses.take(view, networkId, ANYWHERE, key, task, wished)
+    const addresses = network.isNodeLocal ? [] : this.#addresses.take(view, networkId, ANYWHERE, key, task, requested)
     const status = (state: 'assigned' | 'rejected', error = ''): Change => {
       const message = state === 'assigned' ? 'attached' : 'not attached'
       return { kind: 'task-status', taskId: task.id, status: statusAfter(task, { state, message, error }, nowMs) }
@@ -179,8 +179,8 @@ export class Allocator implements Controller {
     if (!addresses) {
       const name = networkName(view.get('network', networkId), networkId)
       const why =
-        wished.length > 0
-          ? `Address already in use on network ${name}: ${wished.join(', ')}`
+        requested.length > 0
+          ? `Address already in use on network ${name}: ${requested.join(', ')}`
           : `no available IPv4 or IPv6 addresses on network ${name}: ${this.#addresses.describe(view, networkId, ANYWHERE)}`
       return { transactions: [[status('rejected', why)]] }
     }
@@ -239,20 +239,20 @@ export class Allocator implements Controller {
     for (const networkId of networksWithVip(view, service)) {
       const kept = before.filter((vip) => vip.networkId === networkId)
       const network = view.get('network', networkId)
-      if (kept.length > 0 && hasWished(service, network)) {
+      if (kept.length > 0 && hasRequested(service, network)) {
         given.push(...kept)
         continue
       }
-      const wished = wishedAddresses(service.spec.Labels, network)
+      const requested = requestedAddresses(service.spec.Labels, network)
       const inTheWay =
-        network && (unsuitableAddress(network, wished) ?? addressHolder(view, network, wished, service.id))
+        network && (unsuitableAddress(network, requested) ?? addressHolder(view, network, requested, service.id))
       const stay = addressesThatStay(
         kept.map(({ address }) => address),
-        wished,
+        requested,
       )
       const taken = inTheWay
         ? undefined
-        : this.#addresses.take(view, networkId, SERVICE_BLOCK, service.id, service, wished, stay)
+        : this.#addresses.take(view, networkId, SERVICE_BLOCK, service.id, service, requested, stay)
       if (!taken) {
         this.#addresses.giveBack(service.id, service.id)
         const exhausted = this.#exhausted(view, service.id, networkId, SERVICE_BLOCK)
@@ -351,7 +351,7 @@ function needsAllocation(view: StoreView, service: Service): boolean {
   if (!specsEqual(wanted, service.endpoint.spec)) return true
   const held = new Set(service.endpoint.virtualIps.map(({ networkId }) => networkId))
   if (held.size !== networks.length || networks.some((id) => !held.has(id))) return true
-  return networks.some((id) => !hasWished(service, view.get('network', id)))
+  return networks.some((id) => !hasRequested(service, view.get('network', id)))
 }
 
 function isNew(task: Task): boolean {

@@ -1,4 +1,4 @@
-// Gives each due time that has passed its fate: it runs, waits for the previous run, or is recorded as missed or skipped. Pure.
+// Gives each due time that has passed its outcome: it runs, waits for the previous run, or is recorded as missed or skipped. Pure.
 
 import type { ScheduleState } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'

@@ -5,7 +5,7 @@ import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from 
 import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { hasClientAffinity } from '../../api/service-labels.ts'
-import { PLANNED_STOP_MS, type Testimony } from '../../api/witness.ts'
+import { PLANNED_STOP_MS, type WitnessReport } from '../../api/witness.ts'
 import { type Clock, formatTime, type Timer } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
@@ -28,7 +28,7 @@ export interface DeparturesOptions {
 
 interface HeardWitness {
   readonly connection: Connection
-  readonly testimony: Testimony
+  readonly testimony: WitnessReport
   readonly silence: Timer
   readonly heardMs: number
   isConnected: boolean
@@ -64,7 +64,7 @@ export class Departures {
     void write(session.nodeId, ({ awayUntil: _until, stoppingTaskIds: _ids, ...node }) => node)
   }
 
-  testifies(nodeId: string, connection: Connection, sequence: number, testimony: Testimony): void {
+  testifies(nodeId: string, connection: Connection, sequence: number, testimony: WitnessReport): void {
     const { heartbeatMs, clock } = this.#options
     const before = this.#witnesses.get(nodeId)
     before?.silence.cancel()
@@ -76,7 +76,7 @@ export class Departures {
     if (!this.#options.sessions.has(nodeId)) this.#believe(nodeId, testimony)
   }
 
-  #believe(nodeId: string, testimony: Testimony): void {
+  #believe(nodeId: string, testimony: WitnessReport): void {
     const { liveness, dataPlane, clock } = this.#options
     if (testimony.state === 'shut-down') {
       dataPlane.gone(nodeId)

@@ -33,7 +33,7 @@ export interface NodeWatchOptions {
 
 const AFTER_ELECTION = 'Node moved to "unknown" state due to leadership change in cluster'
 /** A large cluster's missing workers become unknown when none has arrived for this long. */
-const LULL_MS = { least: 1_000, perNode: 3 } as const
+const QUIET_PERIOD_MS = { least: 1_000, perNode: 3 } as const
 
 export class NodeWatch {
   readonly #options: NodeWatchOptions
@@ -79,8 +79,8 @@ export class NodeWatch {
     this.#makeUpForStall()
     const nowMs = clock.nowMs()
     this.#spare(nowMs)
-    const lullMs = Math.max(LULL_MS.least, view.count('node') * LULL_MS.perNode)
-    if (nowMs >= Math.max(this.#trustsSinceMs ?? Infinity, liveness.lastArrivalMs) + lullMs) {
+    const quietPeriodMs = Math.max(QUIET_PERIOD_MS.least, view.count('node') * QUIET_PERIOD_MS.perNode)
+    if (nowMs >= Math.max(this.#trustsSinceMs ?? Infinity, liveness.lastArrivalMs) + quietPeriodMs) {
       this.#trustsSinceMs = undefined
       this.#doubt(liveness.expectedNodes())
     }

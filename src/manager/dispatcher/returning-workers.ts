@@ -6,7 +6,7 @@ import { SlicedQueue } from '../../lib/slices.ts'
 import type { Session } from './session.ts'
 
 /** The return is over when no worker has come for this long. */
-const LULL_MS = 300
+const QUIET_PERIOD_MS = 300
 /** Stragglers must not keep all others waiting. */
 const LONGEST_MS_PER_NODE = 3
 
@@ -36,7 +36,7 @@ export class ReturningWorkers {
   }
 
   get #leftMs(): number {
-    return Math.min(this.#untilMs, this.#lastMs + LULL_MS) - this.#clock.nowMs()
+    return Math.min(this.#untilMs, this.#lastMs + QUIET_PERIOD_MS) - this.#clock.nowMs()
   }
 
   /** Call this when this manager becomes the leader of so many nodes. */

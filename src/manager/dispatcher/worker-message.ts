@@ -7,7 +7,7 @@ import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
 import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
-import { MAX_STOPPING_TASKS, type Testimony } from '../../api/witness.ts'
+import { MAX_STOPPING_TASKS, type WitnessReport } from '../../api/witness.ts'
 import { parseCidr } from '../../lib/cidr.ts'
 import { decode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -186,7 +186,7 @@ function parseHoldings(value: unknown): Holdings {
   }
 }
 
-function parseTestimony(value: unknown): Testimony {
+function parseWitnessReport(value: unknown): WitnessReport {
   const { state, graceMs, silenceMs, stoppingTaskIds } = fields(value, 'testimony')
   if (state === 'running')
     return { state, graceMs: Math.max(0, number(graceMs, 'graceMs')), silenceMs: number(silenceMs, 'silenceMs') }
@@ -261,7 +261,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
       return {
         kind: 'witness',
         sequence: number(message.sequence, 'sequence'),
-        testimony: parseTestimony(message.testimony),
+        testimony: parseWitnessReport(message.testimony),
       }
     case 'applied':
       return { kind: 'applied', sequence: number(message.sequence, 'sequence') }

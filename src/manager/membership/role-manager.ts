@@ -29,8 +29,8 @@ export type RoleStep =
 
 /** Returns the next step towards the role in the node's spec. Pure. */
 function nextRoleStep(node: Node, ownRaftId: string): RoleStep {
-  const wished = node.spec.Role ?? 'worker'
-  if (wished === 'manager') return node.role === 'manager' ? { kind: 'none' } : { kind: 'promote' }
+  const requested = node.spec.Role ?? 'worker'
+  if (requested === 'manager') return node.role === 'manager' ? { kind: 'none' } : { kind: 'promote' }
   if (node.manager?.raftId === ownRaftId) return { kind: 'hand-over' }
   if (node.manager) return { kind: 'leave-consensus', raftId: node.manager.raftId }
   return node.role === 'worker' ? { kind: 'none' } : { kind: 'demote' }

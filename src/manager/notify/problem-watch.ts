@@ -14,7 +14,7 @@ const MEMORY_MS = 3_600_000
 /** A leader that has hardly looked, because it stood still, knows nothing about the time between. */
 const LONGEST_STEP_MS = 10_000
 
-interface Sighting {
+interface SeenProblem {
   readonly problem: ProblemJson
   readonly wasCritical: boolean
   /** the sum of the times for which it was seen */
@@ -37,7 +37,7 @@ export function alertId(key: string): string {
 
 export class ProblemWatch {
   /** by alert id, in the order of the last list */
-  #sightings = new Map<string, Sighting>()
+  #seen = new Map<string, SeenProblem>()
   #lastMs: number | undefined
   /** how long complete lists have been watched */
   #watchedMs = 0
@@ -51,51 +51,51 @@ export class ProblemWatch {
     const sureMs = isComplete ? stepMs : 0
     this.#lastMs = nowMs
     this.#watchedMs = isComplete ? this.#watchedMs + stepMs : 0
-    const ids = new Map([...this.#sightings].map(([id, { problem }]) => [problem.Key, id]))
-    const next = new Map<string, Sighting>()
+    const ids = new Map([...this.#seen].map(([id, { problem }]) => [problem.Key, id]))
+    const next = new Map<string, SeenProblem>()
     for (const problem of problems) {
       const id = ids.get(problem.Key) ?? alertId(problem.Key)
-      next.set(id, seenAgain(this.#sightings.get(id), problem, stepMs))
+      next.set(id, seenAgain(this.#seen.get(id), problem, stepMs))
     }
-    for (const [id, sighting] of this.#sightings) {
+    for (const [id, seen] of this.#seen) {
       if (next.has(id)) continue
-      const goneMs = sighting.goneMs === undefined ? 0 : sighting.goneMs + sureMs
-      if (goneMs < MEMORY_MS) next.set(id, { ...sighting, goneMs })
+      const goneMs = seen.goneMs === undefined ? 0 : seen.goneMs + sureMs
+      if (goneMs < MEMORY_MS) next.set(id, { ...seen, goneMs })
     }
-    this.#sightings = next
+    this.#seen = next
   }
 
   /** Whether a problem is about to be told, so that the next list must be a fresh one. */
   get isSettling(): boolean {
-    return [...this.#sightings.values()].some(({ seenMs, goneMs }) => goneMs === undefined && seenMs < 2 * SETTLE_MS)
+    return [...this.#seen.values()].some(({ seenMs, goneMs }) => goneMs === undefined && seenMs < 2 * SETTLE_MS)
   }
 
   /** in the order of the last list */
   lasting(): readonly LastingProblem[] {
-    return [...this.#sightings].flatMap(([id, { problem, seenMs, goneMs }]) =>
+    return [...this.#seen].flatMap(([id, { problem, seenMs, goneMs }]) =>
       goneMs === undefined && seenMs >= SETTLE_MS ? [{ id, problem, forMs: seenMs - SETTLE_MS }] : [],
     )
   }
 
   /** undefined unless the last list has it */
   current(id: string): ProblemJson | undefined {
-    const sighting = this.#sightings.get(id)
-    return sighting?.goneMs === undefined ? sighting?.problem : undefined
+    const seen = this.#seen.get(id)
+    return seen?.goneMs === undefined ? seen?.problem : undefined
   }
 
   /** How long the problem has counted as ended; negative if it does not. */
   endedForMs(id: string): number {
-    const sighting = this.#sightings.get(id)
-    if (!sighting) return this.#watchedMs - SETTLE_MS
-    return sighting.goneMs === undefined ? -1 : sighting.goneMs - calmMs(sighting)
+    const seen = this.#seen.get(id)
+    if (!seen) return this.#watchedMs - SETTLE_MS
+    return seen.goneMs === undefined ? -1 : seen.goneMs - calmMs(seen)
   }
 }
 
-function calmMs({ returns }: Sighting): number {
+function calmMs({ returns }: SeenProblem): number {
   return backoffMs(CALM_MS, returns)
 }
 
-function seenAgain(before: Sighting | undefined, problem: ProblemJson, stepMs: number): Sighting {
+function seenAgain(before: SeenProblem | undefined, problem: ProblemJson, stepMs: number): SeenProblem {
   const isCritical = problem.Severity === 'critical'
   const fresh = { problem, wasCritical: isCritical, seenMs: 0, goneMs: undefined, returns: before?.returns ?? 0 }
   if (!before) return fresh

@@ -65,7 +65,7 @@ function firstAttempt(view: StoreView, task: Task): Task {
   return before && ((task.failures && before.failures) || wasDown(before)) ? firstAttempt(view, before) : task
 }
 
-/** A new attempt does not mend a slot whose restarts were used up, until it serves. */
+/** A new attempt does not repair a slot whose restarts were used up, until it serves. */
 function hadGivenUp(service: Service, { tasks }: EvaluatedSlot, before: Task | undefined): boolean {
   if (before?.status.state !== 'failed' && before?.status.state !== 'rejected') return false
   const isRestarted = tasks.some(({ origin }) => origin?.kind === 'restart' && origin.predecessorId === before.id)

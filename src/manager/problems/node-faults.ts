@@ -33,7 +33,7 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
 const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
-  // What an absent node has last said is outdated. But a stop of swarmd does not mend its engine.
+  // What an absent node has last said is outdated. But a stop of swarmd does not repair its engine.
   const up = view.list('node').filter((node) => node.status.state !== 'down')
   const present = up.filter((node) => !isAway(node, nowMs))
   const faults = up.flatMap((node) =>

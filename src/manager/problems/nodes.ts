@@ -92,8 +92,10 @@ export function clonedNodes(view: StoreView): readonly ProblemJson[] {
 }
 
 function isUnreachable(node: Node, { reachability }: ProblemFacts): boolean {
-  const sight = reachability(node.id)
-  return sight === 'unknown' ? node.status.state === 'down' && !runsNothing(node.description) : sight === 'unreachable'
+  const observation = reachability(node.id)
+  return observation === 'unknown'
+    ? node.status.state === 'down' && !runsNothing(node.description)
+    : observation === 'unreachable'
 }
 
 function quorumOf(managers: number): number {

@@ -102,7 +102,7 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
   }
 }
 
-/** Names the worst fault; the next one shows when that is mended. */
+/** Names the worst fault; the next one shows when that is repaired. */
 function diagnosis(node: Node, name: string, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> {
   const dead = breaks.filter(({ mtu }) => mtu === 0)
   if (dead.some(({ encrypted }) => !encrypted))

@@ -31,7 +31,7 @@ export type Finding = Omit<ProblemJson, 'Key' | 'Object' | 'Stack'>
 /** Everybody who reads the list gets the texts that a viewer may read, because they also go to chat rooms. */
 export const VIEWER: Rights = { role: 'viewer' }
 
-/** How long the list shows a mishap that the cluster has already mended, such as an update that it has rolled back. */
+/** How long the list shows a mishap that the cluster has already repaired, such as an update that it has rolled back. */
 const NOTICE_MS = 3_600_000
 const MAX_CAUSE_LENGTH = 400
 

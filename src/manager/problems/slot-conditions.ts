@@ -15,8 +15,8 @@ export type CrashLoop = Extract<EvaluatedSlot, { readonly kind: 'failing' }>
 
 /** Leaves out slots that are being removed, and the earlier runs of a job. */
 export function slotConditions(view: StoreView, service: Service, nowMs: number): readonly EvaluatedSlot[] {
-  const sight = { nowMs, isNodeDown: (id: string) => isDown(view.get('node', id)) }
-  return slotTasks(view, service).map((tasks) => Object.assign(slotCondition(tasks, sight), { tasks }))
+  const observation = { nowMs, isNodeDown: (id: string) => isDown(view.get('node', id)) }
+  return slotTasks(view, service).map((tasks) => Object.assign(slotCondition(tasks, observation), { tasks }))
 }
 
 /** How many slots have a task that serves. It needs no time, and no look at the history. */

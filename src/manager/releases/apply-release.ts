@@ -9,7 +9,7 @@ import { type Decision, NOTHING, type ReconcileContext } from '../loop/controlle
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { startAutomaticRollback } from './automatic-rollback.ts'
-import { evaluateSteps, lateStep, overtakingChange, type Sight } from './evaluate-steps.ts'
+import { evaluateSteps, lateStep, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { releasedServices } from './history.ts'
 import { overtaken, replaced } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
@@ -32,17 +32,17 @@ export function applyRelease(
   const { nowMs } = context
   const isRunning = release.state === 'running'
   const target = release.rollsBackOnFailure ? returnBase(view.releasesOf(release.stack)) : undefined
-  const sight: Sight = {
+  const observation: Observation = {
     view,
     release,
     services: releasedServices(view, release.stack),
     rollsBack: target !== undefined,
   }
-  const change = overtakingChange(sight, release.steps)
-  if (change && !outlastsChange(sight)) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
+  const change = overtakingChange(observation, release.steps)
+  if (change && !outlastsChange(observation)) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
 
-  const evaluated = evaluateSteps(sight, watches, nowMs)
-  const next = nextSteps(sight, evaluated.steps, context)
+  const evaluated = evaluateSteps(observation, watches, nowMs)
+  const next = nextSteps(observation, evaluated.steps, context)
   const deadlineMs =
     release.timeoutMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), release.timeoutMs, context) : Infinity
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
@@ -52,7 +52,7 @@ export function applyRelease(
   // A step that fails before it is applied never goes on, which is right only for a release that must be whole or nothing.
   const isCut = (step: ReleaseStep): boolean =>
     isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
-  const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(sight, step, late) : step)))
+  const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
@@ -73,10 +73,10 @@ export function applyRelease(
 }
 
 /** A release that must be whole or nothing goes on to its end beside a hotfix of a service that it leaves as it is. */
-function outlastsChange(sight: Sight): boolean {
-  const { release, services, rollsBack } = sight
+function outlastsChange(observation: Observation): boolean {
+  const { release, services, rollsBack } = observation
   const others = release.steps.filter(({ action, service }) => action !== 'keep' || !services.has(service))
-  return rollsBack && release.state === 'running' && overtakingChange(sight, others) === undefined
+  return rollsBack && release.state === 'running' && overtakingChange(observation, others) === undefined
 }
 
 function ended(release: Release, state: ReleaseState, nowMs: number, reason = ''): Release {

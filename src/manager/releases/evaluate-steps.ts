@@ -15,7 +15,7 @@ import { holdersIn } from './step-order.ts'
 import type { StepWatches } from './step-watches.ts'
 import { isRestoring } from './step-writes.ts'
 
-export interface Sight {
+export interface Observation {
   readonly view: StoreView
   readonly release: Release
   /** the stack's, by name */
@@ -32,7 +32,7 @@ export interface EvaluatedSteps {
 
 /** The subject of a sentence about the change from outside that keeps the release from becoming live; undefined if there is none. */
 export function overtakingChange(
-  { view, release, services }: Sight,
+  { view, release, services }: Observation,
   steps: readonly ReleaseStep[],
 ): string | undefined {
   const revisions = revisionsIn(view, release)
@@ -49,12 +49,12 @@ export function overtakingChange(
   return undefined
 }
 
-export function evaluateSteps(sight: Sight, watches: StepWatches, nowMs: number): EvaluatedSteps {
-  const { view, release, services } = sight
+export function evaluateSteps(observation: Observation, watches: StepWatches, nowMs: number): EvaluatedSteps {
+  const { view, release, services } = observation
   const isAwaited = new Map(
     release.steps.map(({ service, state }) => [service, state === 'waiting' || state === 'applied']),
   )
-  const failed = failedOrHeldBack(sight)
+  const failed = failedOrHeldBack(observation)
   const look = watches.at(view, release, isAwaited, nowMs)
   let nextLookMs = Infinity
   const steps = release.steps.map((step): ReleaseStep => {
@@ -73,7 +73,7 @@ export function evaluateSteps(sight: Sight, watches: StepWatches, nowMs: number)
     // A failed step stays failed until its service has recovered.
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
-    const reason = failureOf(stage, failed, sight.rollsBack)
+    const reason = failureOf(stage, failed, observation.rollsBack)
     if (reason === undefined) return inState(step, 'applied')
     const task =
       newest(view.tasksOfService(service.id).filter(isInTrouble)) ??
@@ -90,7 +90,7 @@ export function evaluateSteps(sight: Sight, watches: StepWatches, nowMs: number)
 }
 
 /** A step that the time limit has ended. It names a task whose health check still fails, so that swarmctl can show the check's output. */
-export function lateStep({ view, services }: Sight, step: ReleaseStep, reason: string): ReleaseStep {
+export function lateStep({ view, services }: Observation, step: ReleaseStep, reason: string): ReleaseStep {
   const service = step.state === 'applied' ? services.get(step.service) : undefined
   const task = service && newest(view.tasksOfService(service.id).filter(failsItsFirstCheck))
   return { ...inState(step, 'failed', reason), timedOut: true, ...(task && { taskId: task.id }) }
@@ -105,7 +105,7 @@ export function inState(
 }
 
 /** A service that waits for one of these would keep the release open for ever. */
-function failedOrHeldBack({ view, release }: Sight): ReadonlySet<string> {
+function failedOrHeldBack({ view, release }: Observation): ReadonlySet<string> {
   const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
   if (lost.size === 0 || isRestoring(release.cause)) return lost
   const revisions = revisionsIn(view, release)

@@ -10,7 +10,7 @@ import { allowedIncrease, errorGate } from './error-gate.ts'
 import { lastGood, revisionsIn } from './history.ts'
 import { routeGate } from './route-gate.ts'
 
-export interface GateSight {
+export interface GateObservation {
   readonly view: StoreView
   readonly release: Release
   readonly service: Service
@@ -23,8 +23,8 @@ export interface GateSight {
  * The step's next state; undefined if the states of the tasks decide it. A step that is `applied` must be evaluated again without an event.
  * The reason of a step that is `done` is a warning.
  */
-export function gatedStep(step: ReleaseStep, sight: GateSight): ReleaseStep | undefined {
-  const { view, release, service, hasConverged, nowMs } = sight
+export function gatedStep(step: ReleaseStep, observation: GateObservation): ReleaseStep | undefined {
+  const { view, release, service, hasConverged, nowMs } = observation
   // The counts end with the release, so nothing could show a recovery.
   if (step.hasTooMany5xx) return step
   const hasFailed = step.state === 'failed'

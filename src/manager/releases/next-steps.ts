@@ -5,7 +5,7 @@ import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Transaction } from '../store/types.ts'
-import { inState, type Sight } from './evaluate-steps.ts'
+import { inState, type Observation } from './evaluate-steps.ts'
 import { revisionsIn } from './history.ts'
 import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
@@ -23,13 +23,17 @@ export interface NextSteps {
   readonly held: ReadonlySet<string>
 }
 
-export function nextSteps(sight: Sight, evaluated: readonly ReleaseStep[], context: ReconcileContext): NextSteps {
-  const { view, release, services } = sight
+export function nextSteps(
+  observation: Observation,
+  evaluated: readonly ReleaseStep[],
+  context: ReconcileContext,
+): NextSteps {
+  const { view, release, services } = observation
   const transactions: Transaction[] = []
   const [held, refused] = [new Set<string>(), new Set<string>()]
   if (!evaluated.some(isWaiting)) return { steps: evaluated, transactions, held }
   const revisions = revisionsIn(view, release)
-  const order = removalOrder(sight, evaluated, (name) =>
+  const order = removalOrder(observation, evaluated, (name) =>
     isRestoring(release.cause) ? undefined : revisions.get(name)?.spec,
   )
   const failed = evaluated.filter(({ state }) => state === 'failed')
@@ -68,7 +72,7 @@ export function nextSteps(sight: Sight, evaluated: readonly ReleaseStep[], conte
 
   // Those that wait for a step that has just failed must say so before the release ends.
   const hasNewFailure = steps.some(({ state }, at) => state === 'failed' && evaluated[at]?.state !== 'failed')
-  if (hasNewFailure && transactions.length === 0 && held.size > 0) return nextSteps(sight, steps, context)
+  if (hasNewFailure && transactions.length === 0 && held.size > 0) return nextSteps(observation, steps, context)
 
   // A step that is refused may need a port or a route that another one is about to give up.
   const isMoving = ({ service, state }: ReleaseStep): boolean =>

@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { withoutClaimsOf } from '../store/assumed-view.ts'
 import type { StoreView } from '../store/types.ts'
-import type { Sight } from './evaluate-steps.ts'
+import type { Observation } from './evaluate-steps.ts'
 import { revisionsIn } from './history.ts'
 import { holdersOfRoom, type Obstacle, obstaclesOf } from './obstacles.ts'
 import { preStartOf } from './pre-start.ts'
@@ -28,11 +28,11 @@ export interface RemovalOrder {
 
 /** @param specOf as for `holdersIn` */
 export function removalOrder(
-  sight: Sight,
+  observation: Observation,
   steps: readonly ReleaseStep[],
   specOf: (service: string) => ServiceSpec | undefined,
 ): RemovalOrder {
-  const { view, release, services } = sight
+  const { view, release, services } = observation
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
   // What an automatic rollback removes has failed, and serves nobody.
   if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {

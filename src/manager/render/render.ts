@@ -261,17 +261,17 @@ const encodeBareNode = encodedOnce((stored: Node) => {
   }
 })
 
-export interface ManagerSight {
+export interface ManagerObservation {
   readonly leaderId: string | undefined
   readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
 }
 
-export function encodeNode(stored: Node, sight: ManagerSight): string {
+export function encodeNode(stored: Node, observation: ManagerObservation): string {
   const bare = encodeBareNode(stored)
   if (stored.manager === undefined) return bare
   const status = {
-    ...(sight.leaderId === stored.id ? { Leader: true } : {}),
-    Reachability: sight.leaderId === stored.id ? 'reachable' : sight.reachability(stored.id),
+    ...(observation.leaderId === stored.id ? { Leader: true } : {}),
+    Reachability: observation.leaderId === stored.id ? 'reachable' : observation.reachability(stored.id),
     Addr: stored.manager.address,
   }
   return withField(bare, 'ManagerStatus', JSON.stringify(status))

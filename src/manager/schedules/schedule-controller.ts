@@ -5,7 +5,7 @@
 import type { Service } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { limitText } from '../../lib/standstill.ts'
+import { limitText } from '../../lib/no-progress.ts'
 import { nextDueMs } from '../cron/due-times.ts'
 import { withEndedRun, withoutTemplate, withRun } from '../cron/run-history.ts'
 import { scheduleProblem } from '../cron/schedule-checks.ts'

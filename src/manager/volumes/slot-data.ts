@@ -117,9 +117,9 @@ function claimedByOthers(
     slots.some(({ service }) => service !== task.serviceName && view.byName('service', service))
   const [joined] = isFirst ? admitted.filter(isOfOtherService).sort(byClaims) : []
   const left = leftTo(view, task, mount)
-  const isHeir =
+  const isSuccessor =
     left && !isOfOtherService(left) && (isFirst || (admitted.includes(left) && (mayShare || !isOf(left, task))))
-  return joined ?? (isHeir ? left : sharedBefore)
+  return joined ?? (isSuccessor ? left : sharedBefore)
 }
 
 function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {

@@ -1,4 +1,4 @@
-// Compares the records of a node with what the node has, and returns the changes that mend the records. The node is right: a survey only
+// Compares the records of a node with what the node has, and returns the changes that repair the records. The node is right: a survey only
 // indexes, and line-step.ts decides what follows. Pure.
 
 import { dataMounts } from '../../api/data-mounts.ts'
@@ -68,9 +68,9 @@ export function surveyNode(
   context: ReconcileContext,
 ): Survey {
   const pass = new SurveyPass(view, nodeId, asked, context)
-  pass.mendRecords(inventory.volumes)
+  pass.repairRecords(inventory.volumes)
   pass.discover(inventory.volumes)
-  const strays = inventory.problem && inventory.copies.length === 0 ? [] : pass.mendCopies(inventory)
+  const strays = inventory.problem && inventory.copies.length === 0 ? [] : pass.repairCopies(inventory)
   return { changes: [...pass.changes.values()], isOutdated: pass.isOutdated, strays }
 }
 
@@ -92,7 +92,7 @@ class SurveyPass {
     this.#context = context
   }
 
-  mendRecords(volumes: readonly FoundVolume[]): void {
+  repairRecords(volumes: readonly FoundVolume[]): void {
     const view = this.#view
     const found = new Map(volumes.map((volume) => [volume.name, volume]))
     const mounts = view
@@ -104,7 +104,7 @@ class SurveyPass {
       const tasks = (mountsByName.get(Name) ?? []).map(({ task }) => task)
       const versions = [volume.meta.version, ...(found.has(Name) ? [] : tasks.map((task) => task.statusVersion))]
       if (Name.startsWith('/') || this.#isOfMove(Name, found.get(Name)) || this.#isNewer(versions)) continue
-      const change = mended(view, volume, found.get(Name), tasks)
+      const change = repaired(view, volume, found.get(Name), tasks)
       this.#add(volume, change)
       // The data under the name gets its record in the next pass.
       this.isOutdated ||=
@@ -143,7 +143,7 @@ class SurveyPass {
     }
   }
 
-  mendCopies(inventory: Inventory): CopySurvey['strays'] {
+  repairCopies(inventory: Inventory): CopySurvey['strays'] {
     const [view, nodeId] = [this.#view, this.#nodeId]
     const { listed, reached, orphans, strays } = surveyCopies(view, nodeId, inventory.copies)
     for (const [id, copy] of listed) {
@@ -207,7 +207,7 @@ class SurveyPass {
 }
 
 /** @param tasks all tasks of the node that mount the volume's name */
-function mended(
+function repaired(
   view: StoreView,
   volume: Volume,
   found: FoundVolume | undefined,

@@ -1,4 +1,4 @@
-// Asks nodes for their volumes and mends the records: when a node connects, when a task with a volume starts or ends, and from time to time.
+// Asks nodes for their volumes and repairs the records: when a node connects, when a task with a volume starts or ends, and from time to time.
 
 import { setMaxListeners } from 'node:events'
 import { dataMounts } from '../../api/data-mounts.ts'

@@ -130,10 +130,10 @@ function clientOf(
   const gateways = overlays.flatMap(({ networkId }) => networks.get(networkId)?.subnets ?? [])
   const ours = new Set([DNS_ADDRESS, RESOLVER_ADDRESS, ...gateways.map(({ gateway }) => gateway)])
   const asked = [...attachments.flatMap((local) => local.nameServers ?? []), ...(container?.nameServers ?? [])]
-  const wished = [asked, names.nameServers].map((list) => list.filter((server) => !ours.has(server)))
+  const requested = [asked, names.nameServers].map((list) => list.filter((server) => !ours.has(server)))
   // Localhost means the container itself. From here, it is reached at its address on an overlay.
   const itself = overlays.flatMap(({ addresses }) => addresses).find((address) => !address.includes(':'))
-  const nameServers = (wished.find((list) => list.length > 0) ?? []).map((server) =>
+  const nameServers = (requested.find((list) => list.length > 0) ?? []).map((server) =>
     server === '127.0.0.1' || server === '::1' ? (itself ?? server) : server,
   )
   return {

@@ -36,9 +36,9 @@ function requestPool(request: Answer): Answer {
 
 async function requestAddress(engine: EngineState, request: Answer): Promise<Answer> {
   const subnet = poolOf(request)
-  const wished = text(request.Address)
+  const requested = text(request.Address)
   const isGateway = text(record(request.Options).RequestAddressType) === GATEWAY_REQUEST
-  if (wished) return answer(wished, subnet)
+  if (requested) return answer(requested, subnet)
   if (isGateway) return answer(formatAddress({ family: subnet.family, value: subnet.base + 1n }), subnet)
   if (isEgress(request)) return answer(await allocateEgress(engine, subnet), subnet)
   throw new CodedError(

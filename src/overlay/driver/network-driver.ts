@@ -17,7 +17,7 @@ import {
 } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import { ENDPOINT_SIBLINGS_KEY, NETWORK_ID_KEY, optionsOfLocal, siblingsOf } from '../records/driver-options.ts'
-import type { ContainerInteriors } from './container-interiors.ts'
+import type { ContainerSetup } from './container-setup.ts'
 import type { EngineNetwork, EngineState } from './engine-state.ts'
 import { isLinkName, LINK_NAME_KEY } from './link-name.ts'
 
@@ -32,7 +32,7 @@ export interface DriverHost {
   /** Creates the container's link. The engine then moves one end of the link from the host's namespace into the container. */
   readonly attach: (local: LocalAttachment) => Promise<unknown>
   readonly detach: (endpointId: string) => Promise<void>
-  readonly interiors: Pick<ContainerInteriors, 'joined' | 'placed' | 'left'>
+  readonly containerSetup: Pick<ContainerSetup, 'joined' | 'placed' | 'left'>
   /** What this machine has now. */
   readonly ipv6: () => Ipv6Support | undefined
 }
@@ -107,8 +107,8 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
       `${LINK_NAME_KEY} must have 1 to 15 letters, digits or characters of "_.@-"`,
     )
   }
-  const wishedMac = text(given.MacAddress)
-  const mac = wishedMac || endpointMac(addresses)
+  const requestedMac = text(given.MacAddress)
+  const mac = requestedMac || endpointMac(addresses)
   // after a crash of the engine, a stale end point may still have the address
   for (const { local } of [...host.engine.endpoints.values()]) {
     const stale = local.networkId === network.networkId && local.addresses[0] === addresses[0]
@@ -141,7 +141,7 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
       ? { AddressIPv6: `${gatewayIpv6({ ipv6Prefix }, addresses[0] ?? '')}/${gateway.prefixV6}` }
       : {}
   // the engine refuses answers that repeat values from its request
-  return { Interface: { ...(!wishedMac && { MacAddress: mac }), ...ipv6 } }
+  return { Interface: { ...(!requestedMac && { MacAddress: mac }), ...ipv6 } }
 }
 
 /**
@@ -158,7 +158,7 @@ export function needsIpv6(own: Ipv6Support | undefined, { networks, peers }: Des
 /** The engine asks this after each Join, when it has placed the link. */
 async function describeEndpoint(host: DriverHost, request: Answer): Promise<Answer> {
   const known = host.engine.endpoints.get(text(request.EndpointID))
-  if (known?.joined) await host.interiors.placed(known.local)
+  if (known?.joined) await host.containerSetup.placed(known.local)
   return { Value: {} }
 }
 
@@ -213,7 +213,7 @@ async function join(host: DriverHost, siblings: Siblings, request: Answer): Prom
     siblings.add(sandbox, link)
     await host.engine.save()
   }
-  const DstPrefix = await host.interiors.joined(local, known.linkName)
+  const DstPrefix = await host.containerSetup.joined(local, known.linkName)
   const { gateway } = networkOf(host, request)
   // The gateway must fit the address that the engine has, even if the prefix has moved since.
   const { ipv6Prefix = DEFAULT_NODE_RANGES.ipv6Prefix } = known
@@ -237,14 +237,14 @@ async function leave(host: DriverHost, siblings: Siblings, request: Answer): Pro
   const known = host.engine.endpoints.get(endpointId)
   siblings.forget(known?.local.sandbox ?? '')
   if (known) host.engine.endpoints.set(endpointId, { ...known, joined: false })
-  await Promise.all([host.detach(endpointId), known && host.interiors.left(known.local), host.engine.save()])
+  await Promise.all([host.detach(endpointId), known && host.containerSetup.left(known.local), host.engine.save()])
   return {}
 }
 
 async function forget(host: DriverHost, endpointId: string): Promise<void> {
   const known = host.engine.endpoints.get(endpointId)
   host.engine.endpoints.delete(endpointId)
-  if (known?.joined) await Promise.all([host.detach(endpointId), host.interiors.left(known.local)])
+  if (known?.joined) await Promise.all([host.detach(endpointId), host.containerSetup.left(known.local)])
 }
 
 export interface GatewayOf {

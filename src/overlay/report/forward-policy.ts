@@ -49,7 +49,7 @@ interface Host {
   readonly address: string
 }
 
-type Fate = 'passes' | 'dropped' | 'returns'
+type Outcome = 'passes' | 'dropped' | 'returns'
 
 /** Never rejects. */
 export async function forwardProblems(command: Command, host: Host): Promise<readonly DataPlaneProblem[]> {
@@ -79,8 +79,8 @@ function forwardLosses(
   outer: readonly string[],
 ): readonly string[] {
   const isDropped = (packet: Packet): boolean => {
-    const fate = fateIn(table, chain.name, packet)
-    return fate === 'dropped' || (fate === 'returns' && chain.policy === 'drop')
+    const outcome = outcomeIn(table, chain.name, packet)
+    return outcome === 'dropped' || (outcome === 'returns' && chain.policy === 'drop')
   }
   if (outer.length === 0) return []
   const losses = (peer: string | undefined): readonly string[] => {
@@ -104,25 +104,25 @@ function isOwners({ family, table, name, hook }: Chain): boolean {
   return hook === 'forward' && (family === 'inet' || family === 'ip') && !isKnown
 }
 
-/** The best fate that the packet can have. The kernel refuses loops of chains. */
-function fateIn(table: readonly NftEntry[], chain: string, packet: Packet): Fate {
+/** The best outcome that the packet can have. The kernel refuses loops of chains. */
+function outcomeIn(table: readonly NftEntry[], chain: string, packet: Packet): Outcome {
   let mayReturn = false
   for (const statements of table.flatMap(({ rule }) => (rule?.chain === chain ? withoutMap(rule.expr) : []))) {
     const matches = statements.map((statement) => matchOf(statement, packet))
     const verdict = statements.at(-1)
     if (!verdict || matches.includes(false)) continue
     const target = verdict.jump?.target ?? verdict.goto?.target
-    const fate = target === undefined ? fateOf(verdict) : fateIn(table, target, packet)
-    if (fate === 'passes') return fate
-    if (fate === undefined || (fate === 'returns' && verdict.jump)) continue
-    if (!matches.includes(undefined)) return mayReturn ? 'returns' : fate
-    mayReturn ||= fate === 'returns'
+    const outcome = target === undefined ? outcomeOf(verdict) : outcomeIn(table, target, packet)
+    if (outcome === 'passes') return outcome
+    if (outcome === undefined || (outcome === 'returns' && verdict.jump)) continue
+    if (!matches.includes(undefined)) return mayReturn ? 'returns' : outcome
+    mayReturn ||= outcome === 'returns'
   }
   return 'returns'
 }
 
 /** A named map of verdicts, a queue or an extension of iptables may accept anything. */
-function fateOf(verdict: Statement): Fate | undefined {
+function outcomeOf(verdict: Statement): Outcome | undefined {
   if (['accept', 'vmap', 'queue', 'xt'].some((name) => name in verdict)) return 'passes'
   if ('drop' in verdict || 'reject' in verdict) return 'dropped'
   return 'return' in verdict ? 'returns' : undefined

@@ -9,7 +9,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { WitnessCall } from '../control/control-protocol.ts'
 import { writeEndedTasks } from '../control/ended-tasks.ts'
-import type { Sight, WatchedMachine } from './witness.ts'
+import type { Observation, WatchedMachine } from './witness.ts'
 
 export interface LocalMachineOptions extends Pick<WitnessCall, 'engine' | 'hasLiveRestore'> {
   readonly containers: readonly WatchedContainer[]
@@ -38,7 +38,7 @@ export class LocalMachine implements WatchedMachine {
     this.#visible = running.length > 0 ? options.containers : []
   }
 
-  async look(): Promise<Sight> {
+  async look(): Promise<Observation> {
     const ended = this.#visible.filter((container) => !runs(container)).map(({ taskId }) => taskId)
     const engine = this.#hasEnded ? 'gone' : await this.#ping()
     if (this.#hasEnded) {
@@ -71,7 +71,7 @@ export class LocalMachine implements WatchedMachine {
   }
 
   /** Uses a new connection, because an engine that shuts down still answers on old ones. */
-  #ping(): Promise<Sight['engine']> {
+  #ping(): Promise<Observation['engine']> {
     return new Promise((resolve) => {
       const request = get({ ...this.#options.engine, path: '/_ping', agent: false }, (response) => {
         response.resume()

@@ -1,4 +1,4 @@
-// The witness's connection to the leader: finds the leader, also after an election, and repeats the current testimony.
+// The witness's connection to the leader: finds the leader, also after an election, and repeats the current report.
 
 import {
   DISPATCHER_PROTOCOL_VERSION,
@@ -7,7 +7,7 @@ import {
   SESSION_CLOSE,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
-import type { Testimony } from '../../api/witness.ts'
+import type { WitnessReport } from '../../api/witness.ts'
 import { backoffMs } from '../../lib/backoff.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { decode, encode } from '../../lib/codec.ts'
@@ -18,7 +18,7 @@ import type { Log } from '../../lib/log.ts'
 export interface WitnessLinkOptions {
   readonly managers: readonly ManagerAddress[]
   /** `silenceMs`: within this time the leader needs the next one. undefined: there is nothing more to say. */
-  readonly testimony: () => { readonly testimony: Testimony; readonly silenceMs: number } | undefined
+  readonly testimony: () => { readonly testimony: WitnessReport; readonly silenceMs: number } | undefined
   readonly dialer: Dialer
   readonly clock: Clock
   readonly log: Log
@@ -34,7 +34,7 @@ export class WitnessLink {
   readonly #options: WitnessLinkOptions
   #beat: (() => void) | undefined
   #sequence = 0
-  /** the first message that has the current testimony */
+  /** the first message that has the current report */
   #newsSequence = 1
   #heard = new AbortController()
   #leader: ManagerAddress | undefined
@@ -64,14 +64,14 @@ export class WitnessLink {
     }
   }
 
-  /** Sends the testimony at once. */
+  /** Sends the report at once. */
   changed(): void {
     if (this.#heard.signal.aborted) this.#heard = new AbortController()
     this.#newsSequence = this.#sequence + 1
     this.#beat?.()
   }
 
-  /** Whether a leader has the current testimony within this time. */
+  /** Whether a leader has the current report within this time. */
   async isHeard(withinMs: number): Promise<boolean> {
     const { signal } = this.#heard
     if (this.#options.managers.length > 0 && !this.#isRefused) await sleep(this.#options.clock, withinMs, signal)

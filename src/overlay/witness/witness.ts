@@ -1,12 +1,12 @@
 // Watches this machine while swarmd is stopped (see api/witness.ts), and decides when its containers are lost.
 
-import { MAX_STOPPING_TASKS, PLANNED_STOP_MS, type Testimony, type WitnessOrder } from '../../api/witness.ts'
+import { MAX_STOPPING_TASKS, PLANNED_STOP_MS, type WitnessOrder, type WitnessReport } from '../../api/witness.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import type { Dialer } from '../../lib/connection.ts'
 import type { Log } from '../../lib/log.ts'
 import { WitnessLink } from './witness-link.ts'
 
-export interface Sight {
+export interface Observation {
   /** Asked after the containers were looked at. `gone` also if it was gone at any time since the last look. */
   readonly engine: 'answers' | 'silent' | 'gone'
   /** tasks whose container has ended */
@@ -15,7 +15,7 @@ export interface Sight {
 
 export interface WatchedMachine {
   readonly hasLiveRestore: boolean
-  look(): Promise<Sight>
+  look(): Promise<Observation>
   /** Whether the init system says that the machine shuts down. */
   isShuttingDown(): Promise<boolean>
   /** Stores for the next swarmd which tasks have ended by themselves. Never throws. */
@@ -45,7 +45,7 @@ export class Witness {
   readonly #endMs: number
   readonly #link: WitnessLink
   readonly #over = new AbortController()
-  #sight: Sight = { engine: 'answers', ended: [] }
+  #observation: Observation = { engine: 'answers', ended: [] }
   #isShutDown = false
   #endedByThemselves: readonly string[] = []
 
@@ -64,7 +64,7 @@ export class Witness {
     while (!signal.aborted) {
       await this.#look()
       const isLate = clock.nowMs() >= this.#endMs
-      if (isLate && (this.#isShutDown || this.#sight.ended.length === order.containers.length)) break
+      if (isLate && (this.#isShutDown || this.#observation.ended.length === order.containers.length)) break
       await sleep(clock, isLate ? LATE_LOOK_MS : LOOK_MS, signal)
     }
     await reporting
@@ -90,7 +90,7 @@ export class Witness {
     if (!this.#isShutDown) {
       // The engine may get its signal in the same moment.
       await sleep(clock, 2 * LOOK_MS)
-      if (this.#sight.engine === 'gone' || (await machine.isShuttingDown())) this.#shutDown()
+      if (this.#observation.engine === 'gone' || (await machine.isShuttingDown())) this.#shutDown()
     }
     if (this.#isShutDown) await this.#link.isHeard(LAST_WORD_MS)
     this.dismiss()
@@ -98,10 +98,10 @@ export class Witness {
 
   async #look(): Promise<void> {
     const { order, machine } = this.#options
-    const before = this.#sight
-    const sight = await machine.look()
-    const { engine, ended } = sight
-    this.#sight = sight
+    const before = this.#observation
+    const observation = await machine.look()
+    const { engine, ended } = observation
+    this.#observation = observation
     const isEmpty = ended.length > 0 && ended.length === order.containers.length
     if (engine === 'gone' && (!machine.hasLiveRestore || isEmpty)) this.#shutDown()
     if (engine !== before.engine || ended.length !== before.ended.length) this.#link.changed()
@@ -117,14 +117,16 @@ export class Witness {
     this.#link.changed()
   }
 
-  #testimony(): { readonly testimony: Testimony; readonly silenceMs: number } | undefined {
+  #testimony(): { readonly testimony: WitnessReport; readonly silenceMs: number } | undefined {
     const { order, clock } = this.#options
     const graceMs = this.#endMs - clock.nowMs()
     if (graceMs <= 0) return undefined
-    const hasEngine = this.#sight.engine !== 'gone' && !this.#isShutDown
+    const hasEngine = this.#observation.engine !== 'gone' && !this.#isShutDown
     const silenceMs = Math.min(SILENCE_SHARE * order.heartbeatMs, hasEngine ? Infinity : SILENCE_WITHOUT_ENGINE_MS)
     if (!this.#isShutDown) return { testimony: { state: 'running', graceMs, silenceMs }, silenceMs }
-    const stopping = order.containers.filter(({ taskId, writes }) => writes && !this.#sight.ended.includes(taskId))
+    const stopping = order.containers.filter(
+      ({ taskId, writes }) => writes && !this.#observation.ended.includes(taskId),
+    )
     const stoppingTaskIds = stopping.slice(0, MAX_STOPPING_TASKS).map(({ taskId }) => taskId)
     return { testimony: { state: 'shut-down', stoppingTaskIds }, silenceMs }
   }

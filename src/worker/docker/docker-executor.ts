@@ -78,7 +78,7 @@ import {
   type ContainerNetworks,
   containerNetworks,
   hostPorts,
-  type NetworkWishes,
+  type NetworkNeeds,
   networksFor,
   predefinedNetworks,
   withPartNames,
@@ -487,10 +487,10 @@ export class DockerExecutor implements Executor {
    * stay until `release` is called and no container uses them.
    * @throws {CodedError} TASK_FAILED with the reason; ENGINE_UNAVAILABLE, DATA_PLANE_UNAVAILABLE
    */
-  async hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks> {
+  async hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks> {
     const { dataPlane } = this.#options
     if (!dataPlane) throw taskFailed('this node has no data plane')
-    const networks = networksFor(wishes, await dataPlane.facts())
+    const networks = networksFor(needs, await dataPlane.facts())
     this.#networks.forget() // check all networks again, because the caller does not retry if one was removed
     return this.#hold(holder, networks)
   }

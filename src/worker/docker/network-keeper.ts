@@ -12,7 +12,7 @@ import type { DockerExecutor } from './docker-executor.ts'
 import type { EngineClient, EventFilters } from './engine-client.ts'
 import { GatewayBridge } from './gateway-bridge.ts'
 import { lines } from './lines.ts'
-import { belongsTo, type EngineNetworks, lostNetworks, missesRestart, wishesFor } from './stranded.ts'
+import { belongsTo, type EngineNetworks, lostNetworks, missesRestart, networkNeedsFor } from './stranded.ts'
 
 export interface NetworkKeeperOptions {
   readonly engine: EngineClient
@@ -164,8 +164,8 @@ export class NetworkKeeper {
     let restored = 0
     try {
       for (const name of lost) {
-        const wishes = wishesFor(name, attachments, agent.attachedNetworks())
-        const [part] = wishes ? (await executor.hold(holder, wishes)).networks : []
+        const needs = networkNeedsFor(name, attachments, agent.attachedNetworks())
+        const [part] = needs ? (await executor.hold(holder, needs)).networks : []
         if (!part) continue
         await this.#reconnect(container, name, part.name)
         log.info(

@@ -5,7 +5,7 @@ import type { Network, Task } from '../../api/objects.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
 import { EGRESS_NETWORK_NAME, PORTS_NETWORK_ID, PORTS_NETWORK_NAME } from '../../overlay/records/driver-options.ts'
 import { clusterNameOf } from './part-names.ts'
-import type { NetworkWishes } from './task-networks.ts'
+import type { NetworkNeeds } from './task-networks.ts'
 
 const SHORT_ID_LENGTH = 12
 
@@ -41,11 +41,11 @@ export function belongsTo({ spec, attachments }: Task, id: string, names: readon
  * @param attachments those of the container
  * @param networks by id
  */
-export function wishesFor(
+export function networkNeedsFor(
   name: string,
   attachments: readonly Task[],
   networks: ReadonlyMap<string, Network>,
-): NetworkWishes | undefined {
+): NetworkNeeds | undefined {
   const publishesOnHost = clusterNameOf(name, PORTS_NETWORK_ID) === PORTS_NETWORK_NAME
   const common = { networks, publishesOnHost, nameServers: [] }
   if (publishesOnHost || clusterNameOf(name, EGRESS_NETWORK_ID) === EGRESS_NETWORK_NAME)

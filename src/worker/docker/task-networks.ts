@@ -79,7 +79,7 @@ export function predefinedNetworks(resolved: ResolvedTask): readonly string[] {
 }
 
 /** The networks that a container needs, and its options for them. */
-export interface NetworkWishes {
+export interface NetworkNeeds {
   readonly attachments: readonly Attachment[]
   /** by id; contains at least the networks of the attachments */
   readonly networks: ReadonlyMap<string, Network>
@@ -132,18 +132,18 @@ function usersOptions(options: DriverOptions | null | undefined): DriverOptions 
 }
 
 /** @throws {CodedError} TASK_FAILED; NETWORK_NOT_ASSIGNED (retryable) until this node has received the network */
-export function networksFor(wishes: NetworkWishes, facts: DataPlaneFacts): ContainerNetworks {
-  const parts = wishes.attachments.flatMap(({ networkId }) => nodeLocalPart(wishes.networks.get(networkId)) ?? [])
-  const attachments = wishes.attachments.filter(({ networkId }) => !parts.some(({ id }) => id === networkId))
+export function networksFor(needs: NetworkNeeds, facts: DataPlaneFacts): ContainerNetworks {
+  const parts = needs.attachments.flatMap(({ networkId }) => nodeLocalPart(needs.networks.get(networkId)) ?? [])
+  const attachments = needs.attachments.filter(({ networkId }) => !parts.some(({ id }) => id === networkId))
   // A network with a gateway of its own takes the place of the data plane's egress link.
   const open = parts.filter(({ nodeLocal }) => !nodeLocal.isInternal).map(({ name }) => name)
   const rest = overlaysFor(
-    { ...wishes, attachments, others: [...open, ...wishes.others] },
+    { ...needs, attachments, others: [...open, ...needs.others] },
     parts.map(({ name }) => name),
     facts,
   )
   const closed = parts.filter(({ nodeLocal }) => nodeLocal.isInternal).map(({ name }) => [name, {}] as const)
-  const optionsOf = new Map(parts.map(({ id, name }) => [name, wishes.driverOptions?.get(id) ?? {}]))
+  const optionsOf = new Map(parts.map(({ id, name }) => [name, needs.driverOptions?.get(id) ?? {}]))
   return {
     ...rest,
     networks: [...rest.networks, ...parts],
@@ -157,8 +157,8 @@ export function networksFor(wishes: NetworkWishes, facts: DataPlaneFacts): Conta
 }
 
 /** @param nodeLocal names of the container's node-local networks */
-function overlaysFor(wishes: NetworkWishes, nodeLocal: readonly string[], facts: DataPlaneFacts): ContainerNetworks {
-  const { others } = wishes
+function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: DataPlaneFacts): ContainerNetworks {
+  const { others } = needs
   if (others.includes('host')) {
     throw taskFailed(
       'conflicting options: container sharing network namespace with another container or host cannot be connected to any other network',
@@ -169,8 +169,8 @@ function overlaysFor(wishes: NetworkWishes, nodeLocal: readonly string[], facts:
       'container cannot be connected to multiple networks with one of the networks in private (none) mode',
     )
   }
-  const places = wishes.attachments.map((attachment) => {
-    const network = wishes.networks.get(attachment.networkId)
+  const places = needs.attachments.map((attachment) => {
+    const network = needs.networks.get(attachment.networkId)
     if (!network) {
       throw new CodedError('NETWORK_NOT_ASSIGNED', `this node has not received network ${attachment.networkId} yet`, {
         retryable: true,
@@ -179,9 +179,9 @@ function overlaysFor(wishes: NetworkWishes, nodeLocal: readonly string[], facts:
     return placeOf(network, attachment, facts)
   })
   const onIngress = places.some(({ network }) => network.spec.Ingress)
-  const isInternal = !wishes.isOnOpenOverlay && places.every(({ network }) => network.spec.Internal)
-  const ports = onIngress ? (wishes.ports ?? []) : []
-  const publishes = !isInternal && !onIngress && wishes.publishesOnHost
+  const isInternal = !needs.isOnOpenOverlay && places.every(({ network }) => network.spec.Internal)
+  const ports = onIngress ? (needs.ports ?? []) : []
+  const publishes = !isInternal && !onIngress && needs.publishesOnHost
   const hasOther = others.length > 0
   const egress = !onIngress && !isInternal && !publishes && !hasOther
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
@@ -189,19 +189,19 @@ function overlaysFor(wishes: NetworkWishes, nodeLocal: readonly string[], facts:
   const hasOwnLink = overlays.length > 0 || nodeLocal.length > 0
   // Older engines number the links in this order, so that the own name resolves to `eth0`.
   const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
-  const isBesideOthers = wishes.isTask && (hasOther || nodeLocal.length > 0)
+  const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {
-    ...(wishes.nameServers.length > 0 && { [ENDPOINT_DNS_KEY]: upstreamsOption(wishes.nameServers) }),
+    ...(needs.nameServers.length > 0 && { [ENDPOINT_DNS_KEY]: upstreamsOption(needs.nameServers) }),
     ...(isBesideOthers && { [ENDPOINT_OTHERS_KEY]: hasOther ? 'gateway' : 'internal' }),
   }
   const egressOptions = {
     ...common,
-    ...((hasOwnLink || hasOther || wishes.isOnOpenOverlay) && { [LINK_NAME_KEY]: `${EGRESS_LINK_PREFIX}0` }),
+    ...((hasOwnLink || hasOther || needs.isOnOpenOverlay) && { [LINK_NAME_KEY]: `${EGRESS_LINK_PREFIX}0` }),
     ...(onIngress && hasOther && { [ENDPOINT_REPLIES_KEY]: 'true' }),
     ...(ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(ports) }),
   }
   const optionsOf = ({ id, spec }: Network) =>
-    spec.Ingress ? egressOptions : { ...wishes.driverOptions?.get(id), ...common }
+    spec.Ingress ? egressOptions : { ...needs.driverOptions?.get(id), ...common }
   return {
     networks: [...places.map(({ local }) => local), ...own],
     endpoints: [

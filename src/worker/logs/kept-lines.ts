@@ -5,7 +5,7 @@ import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import { compileGrep, type LogSearch, type Pattern } from '../../api/logs/log-search.ts'
 import type { Block, KeptLog } from './log-file.ts'
-import type { LogShelf } from './log-shelf.ts'
+import type { LogStore } from './log-store.ts'
 
 export interface KeptLine extends Frame {
   /** the index of its log */
@@ -14,7 +14,7 @@ export interface KeptLine extends Frame {
 }
 
 export interface KeptLinesOptions {
-  readonly shelf: Pick<LogShelf, 'read'>
+  readonly store: Pick<LogStore, 'read'>
   readonly search: LogSearch
   readonly logs: readonly KeptLog[]
   readonly options: LogOptions
@@ -101,9 +101,9 @@ export class KeptLines {
   }
 
   async #linesOf(part: Part): Promise<KeptLine[]> {
-    const { shelf, search, logs, signal } = this.#given
+    const { store, search, logs, signal } = this.#given
     let timeUs = part.firstUs
-    const lines = (await shelf.read(logs[part.from]!, part)).map(({ stream, payload }) => {
+    const lines = (await store.read(logs[part.from]!, part)).map(({ stream, payload }) => {
       // The lines of one log keep their order, whatever their timestamps say.
       timeUs = Math.min(Math.max(timeUs, timeOfLine(payload) || 0), part.lastUs)
       return { stream, payload, from: part.from, timeUs }

@@ -1,4 +1,4 @@
-// Copies the log of each task to the node's shelf when its container has ended. It reads through the engine's API, which works with every
+// Copies the log of each task to the node's log store when its container has ended. It reads through the engine's API, which works with every
 // log driver that `docker logs` works with, and costs nothing while tasks run.
 
 import { setMaxListeners } from 'node:events'
@@ -19,7 +19,7 @@ import type { Executor, ObservedContainer } from '../executor.ts'
 import { boundsUnder, taskRoomBytes } from './eviction.ts'
 import { LogPacker } from './log-file.ts'
 import type { LogFolder } from './log-folder.ts'
-import { LogShelf } from './log-shelf.ts'
+import { LogStore } from './log-store.ts'
 
 export interface LogKeeperOptions {
   readonly folder: LogFolder
@@ -58,7 +58,7 @@ const COPY_MS = 60_000
 const TRIM_EVERY_MS = 600_000
 
 export class LogKeeper {
-  readonly shelf: LogShelf
+  readonly store: LogStore
   readonly #options: LogKeeperOptions
   readonly #time: SteadyTime
   readonly #entries = new Map<string, Entry>()
@@ -69,7 +69,7 @@ export class LogKeeper {
   readonly #loaded = new AbortController()
   /** undefined until a leader has sent them: the defaults could evict logs that the cluster wants */
   #settings: KeptLogSettings | undefined
-  /** set while the shelf is open */
+  /** set while the log store is open */
   #running: AbortSignal | undefined
   #isListed = false
   #wake = new AbortController()
@@ -77,7 +77,7 @@ export class LogKeeper {
   constructor(options: LogKeeperOptions) {
     this.#options = options
     this.#time = new SteadyTime(options.clock)
-    this.shelf = new LogShelf(options.folder, options.log)
+    this.store = new LogStore(options.folder, options.log)
   }
 
   set(settings: KeptLogSettings): void {
@@ -96,7 +96,7 @@ export class LogKeeper {
     while (!signal.aborted) {
       this.#wake = new AbortController()
       try {
-        if (!this.#running) await this.shelf.load()
+        if (!this.#running) await this.store.load()
         this.#running = signal
         this.#loaded.abort()
         await this.#tidy()
@@ -147,7 +147,7 @@ export class LogKeeper {
     await sleep(this.#options.clock, REMOVAL_WAIT_MS, entry.opened.signal, signal)
   }
 
-  /** Waits a moment for the logs that are on their way to the shelf, of those that `choose` returns. */
+  /** Waits a moment for the logs that are on their way to the log store, of those that `choose` returns. */
   async settled(
     choose: (coming: readonly { readonly origin: LogOrigin }[]) => readonly { readonly origin: LogOrigin }[],
     signal: AbortSignal,
@@ -171,7 +171,7 @@ export class LogKeeper {
     const held = (await safeguards.held()).filter((origin) => origin.serviceName === serviceName)
     const present = [...this.#entries.values()].filter(({ origin }) => !origin || origin.serviceName === serviceName)
     const taskIds = this.#isListed ? [...present, ...held].map(({ taskId }) => taskId) : undefined
-    const count = await this.shelf.delete(serviceName, clock.wallMs(), taskIds)
+    const count = await this.store.delete(serviceName, clock.wallMs(), taskIds)
     for (const { taskId } of held) await safeguards.release(taskId)
     return count
   }
@@ -207,7 +207,7 @@ export class LogKeeper {
   async #tidy(): Promise<void> {
     const { safeguards, clock } = this.#options
     const bounds = this.#bounds()
-    if (bounds) await this.shelf.trim(bounds, clock.wallMs())
+    if (bounds) await this.store.trim(bounds, clock.wallMs())
     if (!this.#isListed) return
     // These containers were removed while swarmd was stopped.
     for (const origin of await safeguards.held())
@@ -259,12 +259,12 @@ export class LogKeeper {
   async #copy(entry: Entry, endedMs: number, bounds: KeptLogSettings, signal: AbortSignal): Promise<void> {
     const { executor, safeguards, clock } = this.#options
     const { taskId, container } = entry
-    if (this.shelf.logs.has(taskId) || bounds.sizeBytes === 0 || clock.wallMs() - endedMs >= bounds.ageMs) return
+    if (this.store.logs.has(taskId) || bounds.sizeBytes === 0 || clock.wallMs() - endedMs >= bounds.ageMs) return
     const origin = entry.origin ?? (await this.#unassignedOrigin(entry, signal))
     if (!origin) return
     const pack = async (chunks: AsyncIterable<Uint8Array>) => {
       const packer = new LogPacker(taskRoomBytes(bounds))
-      const deletedUs = this.shelf.deletedUntilUs(origin)
+      const deletedUs = this.store.deletedUntilUs(origin)
       for await (const frames of framesOf(chunks)) {
         for (const frame of frames.filter(({ stream }) => isLine(stream))) {
           entry.opened.abort()
@@ -283,7 +283,7 @@ export class LogKeeper {
       )
     const packed = (container && (await fromEngine(container))) ?? (await pack(safeguards.read(taskId)))
     signal.throwIfAborted()
-    if (packed) await this.shelf.add(packed.log, packed.bytes, this.#bounds() ?? bounds, clock.wallMs())
+    if (packed) await this.store.add(packed.log, packed.bytes, this.#bounds() ?? bounds, clock.wallMs())
   }
 
   /** A restarted worker may find a container whose task it no longer knows. */

@@ -1,4 +1,4 @@
-// The logs that a node sends to the leader: of one task, from its container or else from the shelf, and of all kept tasks that a query selects.
+// The logs that a node sends to the leader: of one task, from its container or else from the log store, and of all kept tasks that a query selects.
 
 import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { KEPT_LIMITS, KEPT_STREAM, type KeptQuery, selectLogs } from '../../api/logs/kept-logs.ts'
@@ -41,10 +41,10 @@ export async function* taskLogStream(
     }
   }
   await keeper?.settled((coming) => coming.filter(({ origin }) => origin.taskId === taskId), signal)
-  const log = keeper?.shelf.logs.get(taskId)
+  const log = keeper?.store.logs.get(taskId)
   if (!log && refusal) throw refusal
   if (!keeper || !log) return
-  const lines = await KeptLines.open({ shelf: keeper.shelf, search, logs: [log], options, signal })
+  const lines = await KeptLines.open({ store: keeper.store, search, logs: [log], options, signal })
   if (options.details) yield DETAILS_FRAME
   for await (const portion of lines.read(options.tail === undefined ? undefined : await lines.tail(options.tail)))
     yield joinFrames(portion.map((line) => styled(line, options)))
@@ -58,10 +58,10 @@ export async function* keptLogStream(
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
   await keeper.settled((coming) => selectLogs(coming, query), signal)
-  const logs = selectLogs(keeper.shelf.logs.values(), query)
+  const logs = selectLogs(keeper.store.logs.values(), query)
   const origins = logs.map(({ origin }) => origin)
   yield joinFrames([jsonFrame(KEPT_STREAM.origins, origins)])
-  const lines = await KeptLines.open({ shelf: keeper.shelf, search, logs, options, signal })
+  const lines = await KeptLines.open({ store: keeper.store, search, logs, options, signal })
   const { tail: count = Infinity } = options
   const tail = count <= KEPT_LIMITS.tailLines ? await lines.tail(count) : undefined
   yield joinFrames([jsonFrame(KEPT_STREAM.times, tail?.timesUs ?? [])])

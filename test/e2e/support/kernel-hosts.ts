@@ -56,7 +56,7 @@ export interface RunningHost {
   readonly host: KernelHost
   readonly dataPlane: KernelDataPlane
   readonly store: DesiredStore
-  /** What the data plane mended by itself. */
+  /** What the data plane repaired by itself. */
   readonly drift: Drift[]
   readonly local: LocalAttachment
   /** namespace of the container */

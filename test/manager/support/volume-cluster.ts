@@ -76,7 +76,7 @@ export async function report(
   await reportWithCopies(c, nodeId, found, [])
 }
 
-/** Surveys the node until its records are mended. */
+/** Surveys the node until its records are repaired. */
 export async function reportWithCopies(
   c: SmallCluster,
   nodeId: string,

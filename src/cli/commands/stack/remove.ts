@@ -5,8 +5,8 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.t
 import { drainTimeMs } from '../../../api/service-labels.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
+import { NoProgressTimer, noProgressText } from '../../../lib/no-progress.ts'
 import { poll } from '../../../lib/poll.ts'
-import { Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
@@ -150,7 +150,7 @@ async function waitForTasks(
   const stopMs = ({ Spec }: ServiceJson) =>
     (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? 0) / 1e6 + drainTimeMs(Spec.Labels)
   const limitMs = STOP_TIMEOUT_MS + Math.max(0, ...services.map(stopMs))
-  const standstill = new Standstill()
+  const noProgress = new NoProgressTimer()
   const interrupted = context.interrupted()
   const reader = new RetryingReader(context.clock)
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
@@ -165,8 +165,8 @@ async function waitForTasks(
     if (left === undefined) return undefined
     display?.update({ id: 'tasks', action: `${left} to stop` })
     isShown = true
-    if (standstill.lastedMs(String(left), reader.nowMs()) < limitMs) return undefined
-    context.stderr.write(`${left} of the stack's tasks have not stopped: ${standstillText(limitMs)}\n`)
+    if (noProgress.lastedMs(String(left), reader.nowMs()) < limitMs) return undefined
+    context.stderr.write(`${left} of the stack's tasks have not stopped: ${noProgressText(limitMs)}\n`)
     return 'stuck'
   })
   return end !== 'stuck'

@@ -3,8 +3,8 @@
 import { createHash } from 'node:crypto'
 import type { NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import type { AccessJson } from '../../../api/remote-access.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/no-progress.ts'
 import { poll } from '../../../lib/poll.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../../lib/standstill.ts'
 import type { Command, Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
@@ -79,7 +79,7 @@ function printTrustRoot(context: Context, swarm: SwarmJson): void {
 async function follow(context: Context, client: ApiClient, quiet: boolean): Promise<boolean> {
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
-  const standstill = new Standstill()
+  const noProgress = new NoProgressTimer()
   const reader = new RetryingReader(context.clock)
   const hasEnded = await poll(context.clock, { everyMs: POLL_MS, signal: interrupted }, async () => {
     const reading = await reader.read(async () => ({
@@ -109,10 +109,10 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
     const down = nodes
       .filter(({ Status }) => Status?.State === 'down')
       .map(({ ID, Description }) => Description?.Hostname ?? ID)
-    const limitMs = down.length > 0 ? DOWN_TIMEOUT_MS : STANDSTILL_MS
-    if (standstill.lastedMs(`${certs} ${roots} ${nodes.length}`, context.clock.nowMs()) >= limitMs) {
+    const limitMs = down.length > 0 ? DOWN_TIMEOUT_MS : NO_PROGRESS_MS
+    if (noProgress.lastedMs(`${certs} ${roots} ${nodes.length}`, context.clock.nowMs()) >= limitMs) {
       const why = down.length > 0 ? `\nIt ends when these nodes are back or removed: ${down.join(', ')}` : ''
-      throw new CliError(`the rotation has not ended: ${standstillText(limitMs)}${why}`)
+      throw new CliError(`the rotation has not ended: ${noProgressText(limitMs)}${why}`)
     }
     return false
   })

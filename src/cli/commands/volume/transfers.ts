@@ -4,7 +4,7 @@ import { hasFailedOn } from '../../../api/convergence/older-texts.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../../lib/standstill.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/no-progress.ts'
 import type { Context } from '../../command.ts'
 import { reference } from '../../docker/node-names.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
@@ -88,14 +88,14 @@ async function follow(
   const reader = new RetryingReader(context.clock)
   const display = new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
-  const standstill = new Standstill()
+  const noProgress = new NoProgressTimer()
   let volume = begun
   for (let action = actionOf(volume); action; action = actionOf(volume)) {
     // The transfer after a move is that of the next copy.
     const transfer = begun.Move && !volume.Move ? undefined : volume.Transfer
     display.update({ id: begun.Name, action: `${action}${transfer ? `: ${transferText(transfer)}` : ''}` })
-    if (standstill.lastedMs(`${action} ${volume.Transfer?.Bytes}`, context.clock.nowMs()) >= STANDSTILL_MS) {
-      throw new CliError(`${begun.Name} is still ${action}, but ${standstillText(STANDSTILL_MS)}`)
+    if (noProgress.lastedMs(`${action} ${volume.Transfer?.Bytes}`, context.clock.nowMs()) >= NO_PROGRESS_MS) {
+      throw new CliError(`${begun.Name} is still ${action}, but ${noProgressText(NO_PROGRESS_MS)}`)
     }
     await sleep(context.clock, POLL_MS, interrupted)
     if (interrupted.aborted) return void display.message('Operation continuing in background.')

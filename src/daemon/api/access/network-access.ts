@@ -4,7 +4,7 @@ import type { AttachmentRequest } from '../../../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../../api/network-check.ts'
 import type { DesiredState } from '../../../overlay/records/desired-state.ts'
 import type { Attached } from '../../../worker/attachments.ts'
-import type { ContainerNetworks, NetworkWishes } from '../../../worker/docker/task-networks.ts'
+import type { ContainerNetworks, NetworkNeeds } from '../../../worker/docker/task-networks.ts'
 
 /** Attaches plain containers (`docker run --network`, not tasks of services) to the cluster's networks. */
 export interface AttachmentAccess {
@@ -26,7 +26,7 @@ export interface AttachmentAccess {
    * more, but never before `release` is called with the same `holder`.
    * @throws {CodedError} TASK_FAILED with the reason
    */
-  hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks>
+  hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
   release(holder: string): void
   /** Brings back those networks of a stopped container that the engine has pruned. Never throws. */
   prepareStart(containerId: string): Promise<void>

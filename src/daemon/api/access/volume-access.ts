@@ -1,6 +1,6 @@
 // The leader's work on volumes, and this node's own volumes.
 
-import type { VolumeLoops } from '../../../manager/control/volumes/volume-upkeep.ts'
+import type { VolumeLoops } from '../../../manager/control/volumes/volume-maintenance.ts'
 import type { EngineVolumes } from '../../../worker/volumes/engine-volumes.ts'
 
 export interface VolumeAccess {

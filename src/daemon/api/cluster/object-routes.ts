@@ -30,7 +30,7 @@ import {
   versionParameter,
 } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
-import { sightOf } from '../node-state.ts'
+import { observationOf } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 
 /**
@@ -47,12 +47,12 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
       object: 'node',
       handle: async (call, state) => {
         const nodes = listNodes(state.view, parseFilters(parameter(call, 'filters'), NODE_FILTERS))
-        const sight = sightOf(state)
+        const observation = observationOf(state)
         await sendList(
           call,
           server.clock,
           (function* () {
-            for (const node of nodes) yield encodeNode(node, sight)
+            for (const node of nodes) yield encodeNode(node, observation)
           })(),
         )
       },
@@ -64,7 +64,7 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
       action: 'read',
       object: 'node',
       handle: async (call, state) =>
-        sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), sightOf(state))),
+        sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), observationOf(state))),
     },
     {
       place: 'leader',
@@ -75,7 +75,7 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
       handle: async (call, state) => {
         const version = versionParameter(call, 'node')
         const spec = decodeJson(call, nodeSpecDecoder)
-        await updateNode(controlOf(server, state, call), sightOf(state), call.id, version, spec)
+        await updateNode(controlOf(server, state, call), observationOf(state), call.id, version, spec)
         sendEmpty(call, 200)
       },
     },

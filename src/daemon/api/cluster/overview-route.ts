@@ -9,7 +9,7 @@ import type { StateAccess } from '../access/state-access.ts'
 import { CURRENT_MS, isCurrent } from '../authorization/is-current.ts'
 import { type Call, flagParameter, sendJson, writeChunk } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
-import { type ManagerState, sightOf } from '../node-state.ts'
+import { type ManagerState, observationOf } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 
 const GATHER_MS = 200
@@ -26,7 +26,7 @@ export function overviewRoutes(server: ServerContext<StateAccess>): readonly Rou
       object: 'service',
       handle: async (call, state) => {
         if (flagParameter(call, 'follow')) await follow(server, call, state)
-        else sendJson(call, 200, new Overview(state.view).nextLine(sightOf(state).leaderId))
+        else sendJson(call, 200, new Overview(state.view).nextLine(observationOf(state).leaderId))
       },
     },
   ]
@@ -56,7 +56,7 @@ async function follow({ cluster, clock }: ServerContext<StateAccess>, call: Call
       const state = cluster.state()
       if (state.kind !== 'manager' || state.view !== store) break
       change = new AbortController()
-      const line = overview.nextLine(sightOf(state).leaderId)
+      const line = overview.nextLine(observationOf(state).leaderId)
       const isEmpty = [line.Nodes, line.Services, line.Tasks, line.Removed].every(({ length }) => length === 0)
       if (isBeat || !isEmpty) await writeChunk(call, `${JSON.stringify(line)}\n`)
       await sleep(clock, beatMs - clock.nowMs(), signal, change.signal)

@@ -12,7 +12,7 @@ import type { RetirementAccess } from '../access/retirement-access.ts'
 import type { VolumeAccess } from '../access/volume-access.ts'
 import { type Call, flagParameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
-import { type ManagerState, noLeader, notInSwarm, requireManager, sightOf } from '../node-state.ts'
+import { type ManagerState, noLeader, notInSwarm, observationOf, requireManager } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 import { awaitRetirement } from './await-retirement.ts'
 
@@ -91,7 +91,7 @@ async function leave(server: Server, call: Call): Promise<void> {
 /** Docker's text recommends `--force`, so it has to name the data too. With the last manager, the services end as well. */
 function managerLeaveRefusal(state: ManagerState, nowMs: number): CodedError {
   const { view, nodeId } = state
-  const refusal = leaveRefusal(view, nodeId, sightOf(state))
+  const refusal = leaveRefusal(view, nodeId, observationOf(state))
   const isLast = !view.list('node').some(({ id, manager }) => manager && id !== nodeId)
   const holds = isLast ? [] : volumeHolds(view, nodeId, nowMs)
   if (holds.length === 0) return refusal

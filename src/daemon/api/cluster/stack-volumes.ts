@@ -3,7 +3,7 @@
 import type { Node } from '../../../api/objects.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { forgetVolume } from '../../../manager/control/volumes/volume-upkeep.ts'
+import { forgetVolume } from '../../../manager/control/volumes/volume-maintenance.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { removalObstacle, unlistedObstacle } from '../../../manager/volumes/stack-data.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'
@@ -16,7 +16,7 @@ import { type Call, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
-import { upkeepOf } from './volume-routes.ts'
+import { maintenanceOf } from './volume-routes.ts'
 
 type Server = ServerContext<StreamAccess & VolumeAccess>
 
@@ -64,7 +64,7 @@ async function removeAll(server: Server, call: Call, state: ManagerState): Promi
   for (const [nodeId, some] of outcomes) {
     for (const { Name, Error: problem } of some) {
       const volume = view.volumeAt(nodeId, Name)
-      if (volume && !problem) await forgetVolume(upkeepOf(server, state, call), volume)
+      if (volume && !problem) await forgetVolume(maintenanceOf(server, state, call), volume)
     }
   }
   sendJson(call, 200, [...outcomes.values()].flat())

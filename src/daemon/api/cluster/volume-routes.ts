@@ -9,11 +9,11 @@ import { checkVolumes } from '../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../manager/control/volumes/volume-choice.ts'
 import { claimVolume } from '../../../manager/control/volumes/volume-claims.ts'
 import {
+  type MaintenanceContext,
   pruneVolumes,
   removeVolume,
   surveyAll,
-  type UpkeepContext,
-} from '../../../manager/control/volumes/volume-upkeep.ts'
+} from '../../../manager/control/volumes/volume-maintenance.ts'
 import {
   copyVolume,
   findVolume,
@@ -44,7 +44,7 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
     method: string,
     path: string,
     action: Action,
-    handle: (call: Call, context: UpkeepContext) => Promise<void>,
+    handle: (call: Call, context: MaintenanceContext) => Promise<void>,
   ): Route => ({
     place: 'leader',
     method,
@@ -53,7 +53,7 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
     object: 'volume',
     handle: async (call, state) => {
       requireVolumeRecords(state.view)
-      const context = upkeepOf(server, state, call)
+      const context = maintenanceOf(server, state, call)
       // A survey makes every node's engine measure its volumes.
       if (flagParameter(call, 'refresh') && call.rights.role === 'admin') await surveyAll(context, SIZE_AGE_MS)
       await handle(call, context)
@@ -92,19 +92,23 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
   ]
 }
 
-export function upkeepOf(server: ServerContext<VolumeAccess>, state: ManagerState, call: Call): UpkeepContext {
+export function maintenanceOf(
+  server: ServerContext<VolumeAccess>,
+  state: ManagerState,
+  call: Call,
+): MaintenanceContext {
   return { ...controlOf(server, state, call), ...server.cluster.volumeLoops(), signal: call.signal }
 }
 
-function rendererOf({ view, keeper, clock }: UpkeepContext): ReturnType<typeof volumeRenderer> {
+function rendererOf({ view, keeper, clock }: MaintenanceContext): ReturnType<typeof volumeRenderer> {
   return volumeRenderer(view, (id) => keeper.transferOf(id), clock.wallMs())
 }
 
-function show(call: Call, context: UpkeepContext, id: string): void {
+function show(call: Call, context: MaintenanceContext, id: string): void {
   sendJson(call, 200, rendererOf(context)(findVolume(context.view, id)))
 }
 
-async function list(call: Call, context: UpkeepContext): Promise<void> {
+async function list(call: Call, context: MaintenanceContext): Promise<void> {
   const filters = parseFilters(parameter(call, 'filters'), ['label', 'name', 'node', 'state'])
   const render = rendererOf(context)
   function* items(): Iterable<string> {
@@ -120,7 +124,7 @@ async function list(call: Call, context: UpkeepContext): Promise<void> {
   await sendList(call, context.clock, items())
 }
 
-async function move(call: Call, context: UpkeepContext): Promise<void> {
+async function move(call: Call, context: MaintenanceContext): Promise<void> {
   const node = parameter(call, 'node')
   if (node === '') throw refusal('the parameter node is necessary')
   const { id } = findVolume(context.view, call.id)

@@ -101,7 +101,7 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
   }
   await withAttachments(attachments, granted, async () => {
     const own = [...found.own, ...(ENGINES_OWN.has(mode) ? [mode] : [])]
-    const networks = await attachments.hold(holderOf(granted), wishesOf(granted, { endpoints, host, own }))
+    const networks = await attachments.hold(holderOf(granted), networkNeedsOf(granted, { endpoints, host, own }))
     const settings = new Map(
       networks.endpoints.map(([network, ours]) => [network, merged(userSettings(granted, endpoints, network), ours)]),
     )
@@ -202,7 +202,7 @@ async function connectToCluster(
   await withAttachments(attachments, granted, async () => {
     // `bridge` stands for the networks that the container already has, so that `hold` adds no egress link. `egress` decides about that.
     const own = ['bridge']
-    const networks = await attachments.hold(holderOf(granted), wishesOf(granted, { endpoints, host: {}, own }))
+    const networks = await attachments.hold(holderOf(granted), networkNeedsOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
     const EndpointConfig = merged(userSettings(granted, endpoints, network), ours)
     // For a container that does not run, new settings replace the old ones. The engine does that only for its own Swarm's networks.
@@ -346,7 +346,7 @@ function holderOf(granted: readonly Granted[]): string {
   return granted.map(({ attached }) => attached.attachmentId).join()
 }
 
-function wishesOf(
+function networkNeedsOf(
   granted: readonly Granted[],
   {
     endpoints,

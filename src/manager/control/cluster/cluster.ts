@@ -11,7 +11,7 @@ import { requireMovableRanges } from '../../addresses/node-range-choice.ts'
 import { changedRootCa } from '../../ca/ca-config.ts'
 import type { ExternalSigner } from '../../ca/external-ca.ts'
 import { newUnlockKey } from '../../ca/unlock-key.ts'
-import type { ManagerSight } from '../../render/render.ts'
+import type { ManagerObservation } from '../../render/render.ts'
 import { requireClusterLabelLevels } from '../../specs/required-level.ts'
 import { validateSwarmSpec } from '../../specs/swarm-spec.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
@@ -104,8 +104,8 @@ function unlockKeyAfter({ random }: ControlContext, current: Cluster, wanted: Sw
  * The error for a manager that leaves without `--force`. It says whether the cluster would lose its state or its
  * quorum.
  */
-export function leaveRefusal(view: StoreView, nodeId: string, sight: ManagerSight): CodedError {
-  const { managers, reachable } = quorumWithout(view, nodeId, sight)
+export function leaveRefusal(view: StoreView, nodeId: string, observation: ManagerObservation): CodedError {
+  const { managers, reachable } = quorumWithout(view, nodeId, observation)
   const attempt = 'You are attempting to leave the swarm on a node that is participating as a manager. '
   if (managers <= 1) {
     return new CodedError(

@@ -7,7 +7,7 @@ import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../../api/validation/sizes.ts'
 import { formatTime } from '../../../lib/clock.ts'
 import type { CodedError } from '../../../lib/errors.ts'
-import type { ManagerSight } from '../../render/render.ts'
+import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../../store/types.ts'
@@ -24,18 +24,20 @@ import { beginsWithOne, type Filters, hasLabels } from '../filters.ts'
 export function quorumWithout(
   view: StoreView,
   nodeId: string,
-  sight: ManagerSight,
+  observation: ManagerObservation,
 ): { readonly managers: number; readonly reachable: number; readonly keepsQuorum: boolean } {
   const managers = view.managers().filter((node) => node.manager !== undefined)
   const others = managers.filter((node) => node.id !== nodeId)
-  const reachable = others.filter((node) => sight.leaderId === node.id || sight.reachability(node.id) !== 'unreachable')
+  const reachable = others.filter(
+    (node) => observation.leaderId === node.id || observation.reachability(node.id) !== 'unreachable',
+  )
   const quorum = Math.floor(others.length / 2) + 1
   return { managers: managers.length, reachable: reachable.length, keepsQuorum: reachable.length >= quorum }
 }
 
 export async function updateNode(
   context: ControlContext,
-  sight: ManagerSight,
+  observation: ManagerObservation,
   input: string,
   version: number,
   spec: NodeSpec,
@@ -43,7 +45,7 @@ export async function updateNode(
   await proposeCurrent(context, (view) => {
     const current = find(view, 'node', input)
     validateLabelSize(spec.Labels, current.spec.Labels)
-    if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, sight, current)
+    if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, observation, current)
     // The node's own reports also raise its version, often just after it has joined. They conflict with no spec.
     if (version < view.specUnchangedSince(current) || version > current.meta.version) throw outOfSequence()
     const { drainedAt = formatTime(context.clock.wallMs()), ...rest } = current
@@ -52,13 +54,13 @@ export async function updateNode(
   })
 }
 
-function checkDemotion(view: StoreView, sight: ManagerSight, node: Node): void {
+function checkDemotion(view: StoreView, observation: ManagerObservation, node: Node): void {
   // Managers that are already being demoted do not count.
   const staying = view.managers().filter((each) => each.id !== node.id && each.spec.Role === 'manager')
   if (!staying.some((each) => each.manager !== undefined)) {
     throw managerRefusal('FAILED_PRECONDITION', 'attempting to demote the last manager of the swarm')
   }
-  if (!quorumWithout(view, node.id, sight).keepsQuorum) {
+  if (!quorumWithout(view, node.id, observation).keepsQuorum) {
     throw managerRefusal(
       'FAILED_PRECONDITION',
       "can't remove member from the raft: this would result in a loss of quorum",

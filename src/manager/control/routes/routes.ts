@@ -1,7 +1,7 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
-import { olderFate } from '../../../api/http/older-site.ts'
+import { olderOutcome } from '../../../api/http/older-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -49,7 +49,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
     const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
     return routes.entries.map((entry): RouteJson => {
       const { service, route, steps, port, tls, problems } = entry
-      const fate = older && olderFate({ when: route.when, steps, tls })
+      const outcome = older && olderOutcome({ when: route.when, steps, tls })
       const secure = route.scheme === 'https' ? state : undefined
       // `route ls` shows only the first problem.
       const isGuarded = steps.some(keepsOut)
@@ -69,7 +69,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
           ...(isGuarded ? lost : []),
           ...(unread.get(service.id) ?? []),
           ...problems,
-          ...(fate ? [`${routeUrl(route)} ${fate} ${older}`] : []),
+          ...(outcome ? [`${routeUrl(route)} ${outcome} ${older}`] : []),
           ...(secure?.problems ?? []),
           ...(overruled.get(entry) ?? []),
           ...read(service.spec).problems.slice(0, MAX_LINES),

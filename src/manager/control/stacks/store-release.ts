@@ -39,7 +39,9 @@ export interface StoredRelease {
   readonly warnings: ReadonlyMap<string, readonly string[]>
 }
 
-type Wish = Omit<Draft, 'id' | 'stack' | 'user'> | { readonly outcome: 'unchanged' | 'busy'; readonly release: Release }
+type Intent =
+  | Omit<Draft, 'id' | 'stack' | 'user'>
+  | { readonly outcome: 'unchanged' | 'busy'; readonly release: Release }
 
 /** @throws {CodedError} with the first service that the cluster would refuse */
 export async function deployRelease(
@@ -71,7 +73,7 @@ export async function deployRelease(
     ])
     return { spec, registryAuth: next?.registryAuth ?? sent }
   })
-  const stored = await store(context, caller, stack, (now): Wish => {
+  const stored = await store(context, caller, stack, (now): Intent => {
     const newest = now.releasesOf(stack).at(-1)
     const { outcome, steps } = deployOutcome(now, stack, specs, request)
     if (newest && outcome !== 'new') return { outcome, release: newest }
@@ -100,7 +102,7 @@ export async function rollBackRelease(
   const isRepeated = view.get('release', context.objectId) !== undefined
   if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
   const asker: Asker = { caller, rights: rightsFor('rollback', rights) }
-  const stored = await store(context, caller, stack, (now): Wish => {
+  const stored = await store(context, caller, stack, (now): Intent => {
     const history = now.releasesOf(stack)
     const target = rollbackTarget(now, history, request.Number)
     requireRestorable(wholeView(now), target)
@@ -140,7 +142,7 @@ async function store(
   context: ControlContext,
   caller: Caller,
   stack: string,
-  wish: (view: StoreView) => Wish,
+  intent: (view: StoreView) => Intent,
 ): Promise<Omit<StoredRelease, 'warnings'>> {
   const { objectId: id, clock, random } = context
   const user = caller.as ?? userName(caller.identity)
@@ -162,7 +164,7 @@ async function store(
         evaluatedAtOnce(view, recordOf(view, stack, changes, random.id()), moment.nowMs),
         moment,
       )
-    const wanted = wish(view)
+    const wanted = intent(view)
     if (!('outcome' in wanted)) return nextTransaction(view, { ...wanted, id, stack, user }, moment)
     result = wanted
     return undefined

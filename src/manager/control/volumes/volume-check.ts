@@ -7,12 +7,12 @@ import { COPY_MAX_PAUSE_LABEL } from '../../../api/volumes/labels.ts'
 import { volumeProblems } from '../../volumes/problems.ts'
 import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/volume-users.ts'
-import { isRedundant, surveyAll, type UpkeepContext } from './volume-upkeep.ts'
+import { isRedundant, type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
 /** rsync reads a changed file on both nodes and writes it again; for blocks, the sender only reads it. See docs/reference/performance.md. */
 const PAUSE_BYTES_PER_MS = { rsync: 125_000, blocks: 1_000_000 }
 
-export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJson> {
+export async function checkVolumes(context: MaintenanceContext): Promise<VolumeCheckJson> {
   const { view, clock } = context
   const answers = await surveyAll(context, 0)
   const Nodes = [...answers].map(([nodeId, answer]) => {

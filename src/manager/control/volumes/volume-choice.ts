@@ -14,7 +14,7 @@ import { historyOf } from '../../volumes/history.ts'
 import { relativesOf } from '../../volumes/lines.ts'
 import { nodeName, volumeReference, withoutNodeText } from '../../volumes/volume-texts.ts'
 import { groupOf, isKept, lineageOf, tasksMounting } from '../../volumes/volume-users.ts'
-import { surveyAll, type UpkeepContext } from './volume-upkeep.ts'
+import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 import { findVolume, matchingVolumes } from './volumes.ts'
 
 interface Choice {
@@ -25,7 +25,7 @@ interface Choice {
 }
 
 /** Makes the volume's data the valid one of its name, together with the other volumes of its slot. Nothing is deleted. */
-export async function useVolume(context: UpkeepContext, input: string): Promise<VolumeUseJson> {
+export async function useVolume(context: MaintenanceContext, input: string): Promise<VolumeUseJson> {
   const { view, commands, surveyor, clock, signal } = context
   requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
   const [meant] = matchingVolumes(view, input)

@@ -3,8 +3,8 @@
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
 import { sleep } from '../../../../lib/clock.ts'
 import { formatDuration } from '../../../../lib/go-text/fmt.ts'
+import { NoProgressTimer, noProgressText } from '../../../../lib/no-progress.ts'
 import { poll } from '../../../../lib/poll.ts'
-import { Standstill, standstillText } from '../../../../lib/standstill.ts'
 import type { Context } from '../../../command.ts'
 import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
@@ -67,12 +67,12 @@ export class ReleaseWatch {
 
   /** Returns when the leader has applied each step that nothing holds. */
   async untilApplied(first: ReleaseJson): Promise<ReleaseJson> {
-    const standstill = new Standstill()
+    const noProgress = new NoProgressTimer()
     for (let release = first; ; ) {
       const due = release.Steps.filter(({ State, Reason }) => State === 'waiting' && !Reason).length
       if (release.State !== 'running' || due === 0) return release
-      if (standstill.lastedMs(String(due), this.#reader.nowMs()) >= RELEASE_TIMEOUT_MS)
-        throw new CliError(`${titleOf(release)} is stored, but ${standstillText(RELEASE_TIMEOUT_MS)}`)
+      if (noProgress.lastedMs(String(due), this.#reader.nowMs()) >= RELEASE_TIMEOUT_MS)
+        throw new CliError(`${titleOf(release)} is stored, but ${noProgressText(RELEASE_TIMEOUT_MS)}`)
       await sleep(this.#context.clock, APPLIED_POLL_MS)
       release = (await this.#read(release, () => this.#current(first))) ?? release
     }

@@ -24,7 +24,7 @@ interface DeletionsJson {
   readonly services: readonly Deletion[]
 }
 
-export class LogShelf {
+export class LogStore {
   readonly #folder: LogFolder
   readonly #log: Log
   readonly #logs = new Map<string, KeptLog>()

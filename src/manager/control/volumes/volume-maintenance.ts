@@ -41,7 +41,7 @@ export interface VolumeLoops {
   readonly keeper: VolumeKeeper
 }
 
-export type UpkeepContext = ControlContext & VolumeLoops & { readonly signal: AbortSignal }
+export type MaintenanceContext = ControlContext & VolumeLoops & { readonly signal: AbortSignal }
 
 const NODES_AT_ONCE = 8
 const ANSWER_WITHIN_MS = 15_000
@@ -52,7 +52,7 @@ const ONLY_HERE = 'it may have writes that no volume on a node that answers has'
 export type Answers = ReadonlyMap<string, Inventory | string>
 
 export async function surveyAll(
-  { view, surveyor, clock, signal }: UpkeepContext,
+  { view, surveyor, clock, signal }: MaintenanceContext,
   maxSizeAgeMs: number,
 ): Promise<Answers> {
   const answers = new Map<string, Inventory | string>()
@@ -105,7 +105,7 @@ function currentState(view: StoreView, volume: Volume): ReturnType<typeof stateO
  * Deletes a volume and its copies. Data on nodes that are down stays there, and so does the directory of a bind mount.
  * @param force also if a service returns to the volume, if its node is down, or if it is kept or diverged data with writes of its own
  */
-export async function removeVolume(context: UpkeepContext, id: string, force: boolean): Promise<void> {
+export async function removeVolume(context: MaintenanceContext, id: string, force: boolean): Promise<void> {
   const { view } = context
   const answers = !force && isKept(findVolume(view, id)) ? await surveyAll(context, 0) : undefined
   const volume = findVolume(view, id)
@@ -153,7 +153,7 @@ function isAwaited(view: StoreView, volume: Volume): boolean {
     .some((task) => task.nodeId === '' && isLive(task) && mounts(task) && hasWriter(view, volume, task))
 }
 
-async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: boolean): Promise<void> {
+async function deleteVolume(context: MaintenanceContext, volume: Volume, isOnNode: boolean): Promise<void> {
   const { Name: name } = volume.spec
   await context.surveyor.dropping(async () => {
     if (isOnNode && !name.startsWith('/'))
@@ -163,7 +163,7 @@ async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: bo
 }
 
 /** Deletes the record and the copies of a volume. A copy that cannot be reached now gets a record of its own when its node returns. */
-export function forgetVolume(context: UpkeepContext, volume: Volume): Promise<void> {
+export function forgetVolume(context: MaintenanceContext, volume: Volume): Promise<void> {
   const { commands, surveyor, signal } = context
   return surveyor.dropping(async () => {
     await proposeCurrent(context, (view) => {
@@ -184,7 +184,7 @@ export function forgetVolume(context: UpkeepContext, volume: Volume): Promise<vo
 }
 
 /** Deletes the kept volumes whose writes another volume has, and the copies that nobody needs. */
-export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJson> {
+export async function pruneVolumes(context: MaintenanceContext): Promise<VolumePruneJson> {
   const { view } = context
   const [Deleted, Errors, Spared]: [string[], string[], string[]] = [[], [], []]
   const attempt = (what: string, deletion: Promise<unknown>): Promise<unknown> =>
@@ -219,7 +219,7 @@ export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJ
 
 /** undefined if the copies stay. */
 function needlessCopies(
-  { view, keeper }: UpkeepContext,
+  { view, keeper }: MaintenanceContext,
   nodeId: string,
   copies: FoundCopies,
   answers: Answers,
@@ -249,7 +249,12 @@ function listerOf(view: StoreView, nodeId: string, id: string): Volume | undefin
     .find((volume) => volume.copies.some((copy) => copy.nodeId === nodeId && storedAs(volume, copy) === id))
 }
 
-function dropCopies(context: UpkeepContext, nodeId: string, id: string, coveredBy: Lineage | undefined): Promise<void> {
+function dropCopies(
+  context: MaintenanceContext,
+  nodeId: string,
+  id: string,
+  coveredBy: Lineage | undefined,
+): Promise<void> {
   const { view, proposer, commands, surveyor, signal } = context
   const volume = listerOf(view, nodeId, id)
   return surveyor.dropping(async () => {

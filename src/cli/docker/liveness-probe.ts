@@ -8,7 +8,7 @@ const BEAT_MS = 20_000
 const SILENT_BEATS = 6
 export const SILENCE_MS: number = BEAT_MS * SILENT_BEATS
 
-export class Pulse {
+export class LivenessProbe {
   readonly #clock: Clock
   readonly #ping: (signal: AbortSignal) => Promise<unknown>
   readonly #watched = new Set<() => void>()

@@ -16,7 +16,7 @@ import type { EngineContainers } from './engine-containers.ts'
 import { linkNaming } from './link-name.ts'
 import { correctHostsFile } from './own-name.ts'
 
-export interface ContainerInteriorsOptions {
+export interface ContainerSetupOptions {
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
   readonly containers: EngineContainers
@@ -25,7 +25,7 @@ export interface ContainerInteriorsOptions {
   readonly log: Log
 }
 
-interface Interior {
+interface SetupState {
   /** The script that has run last; empty: none. */
   script: string
   /** The addresses at which the container has had the name server. Its settings in the engine may name one of them. */
@@ -53,13 +53,13 @@ const QUICK_POLLS = 12_000
 /** The engine waits for its network driver, so the driver must not wait long for the engine. */
 const ENGINE_ANSWER_MS = 3000
 
-export class ContainerInteriors {
-  readonly #options: ContainerInteriorsOptions
+export class ContainerSetup {
+  readonly #options: ContainerSetupOptions
   /** By the path of the container's network namespace. */
-  readonly #interiors = new Map<string, Interior>()
+  readonly #setups = new Map<string, SetupState>()
   readonly #closed = new AbortController()
 
-  constructor(options: ContainerInteriorsOptions) {
+  constructor(options: ContainerSetupOptions) {
     this.#options = options
   }
 
@@ -79,7 +79,7 @@ export class ContainerInteriors {
     const { sandbox = '', endpointId } = local
     this.#options.containers.wake()
     const { prefix, rename } = linkNaming(linkName, hasNamespace(sandbox))
-    if (rename !== undefined) this.#interiorOf(sandbox).renames.set(endpointId, rename)
+    if (rename !== undefined) this.#setupOf(sandbox).renames.set(endpointId, rename)
     await Promise.all([this.#leadQueries(sandbox), this.#correctHosts(local, local.networkId === EGRESS_NETWORK_ID)])
     return prefix
   }
@@ -87,7 +87,7 @@ export class ContainerInteriors {
   /** Call this when the engine has placed the link, which is before the container's program starts. Never rejects. */
   async placed(local: LocalAttachment): Promise<void> {
     const { sandbox = '', endpointId } = local
-    const renames = this.#interiors.get(sandbox)?.renames
+    const renames = this.#setups.get(sandbox)?.renames
     const name = renames?.get(endpointId)
     renames?.delete(endpointId)
     const { commands, log } = this.#options
@@ -103,13 +103,13 @@ export class ContainerInteriors {
 
   /** Call this when the attachment is no longer among the locals. Never rejects. */
   async left({ sandbox = '', addresses }: LocalAttachment): Promise<void> {
-    const interior = this.#interiors.get(sandbox)
-    if (!interior) return
+    const setup = this.#setups.get(sandbox)
+    if (!setup) return
     await this.#leadQueries(sandbox)
     // the engine does not find a corrected line again
     const own = addresses.map((address) => `${address}/32`).filter((subnet) => !subnet.includes(':'))
-    await interior.hosts?.then((hosts) => hosts && correctHostsFile(hosts.path, own)).catch(() => {})
-    if (this.#attachmentsOf(sandbox).length === 0) this.#interiors.delete(sandbox)
+    await setup.hosts?.then((hosts) => hosts && correctHostsFile(hosts.path, own)).catch(() => {})
+    if (this.#attachmentsOf(sandbox).length === 0) this.#setups.delete(sandbox)
   }
 
   close(): void {
@@ -117,10 +117,10 @@ export class ContainerInteriors {
     this.#options.commands.close()
   }
 
-  #interiorOf(sandbox: string): Interior {
-    const known = this.#interiors.get(sandbox)
+  #setupOf(sandbox: string): SetupState {
+    const known = this.#setups.get(sandbox)
     if (known) return known
-    const interior: Interior = {
+    const setup: SetupState = {
       script: '',
       servers: new Set(),
       turn: Promise.resolve(),
@@ -128,8 +128,8 @@ export class ContainerInteriors {
       renames: new Map(),
       hosts: undefined,
     }
-    this.#interiors.set(sandbox, interior)
-    return interior
+    this.#setups.set(sandbox, setup)
+    return setup
   }
 
   #attachmentsOf(sandbox: string): readonly LocalAttachment[] {
@@ -138,35 +138,35 @@ export class ContainerInteriors {
 
   /** Resolves when the rules are set, or at once if the namespace is still to come. */
   async #leadQueries(sandbox: string): Promise<void> {
-    const interior = this.#interiorOf(sandbox)
+    const setup = this.#setupOf(sandbox)
     if (hasNamespace(sandbox)) {
-      interior.turn = interior.turn.then(() => this.#setRules(sandbox, interior))
-      await interior.turn
-    } else if (!interior.isAwaited) void this.#awaitNamespace(sandbox, interior)
+      setup.turn = setup.turn.then(() => this.#setRules(sandbox, setup))
+      await setup.turn
+    } else if (!setup.isAwaited) void this.#awaitNamespace(sandbox, setup)
   }
 
-  async #awaitNamespace(sandbox: string, interior: Interior): Promise<void> {
+  async #awaitNamespace(sandbox: string, setup: SetupState): Promise<void> {
     const { signal } = this.#closed
-    interior.isAwaited = true
+    setup.isAwaited = true
     for (let polls = 0; !hasNamespace(sandbox); polls++) {
       await sleep(this.#options.clock, polls < QUICK_POLLS ? NAMESPACE_POLL_MS : 1000)
-      if (signal.aborted || this.#interiors.get(sandbox) !== interior) return
+      if (signal.aborted || this.#setups.get(sandbox) !== setup) return
     }
-    interior.isAwaited = false
+    setup.isAwaited = false
     await this.#leadQueries(sandbox)
   }
 
-  async #setRules(sandbox: string, interior: Interior): Promise<void> {
+  async #setRules(sandbox: string, setup: SetupState): Promise<void> {
     const { commands, state, log } = this.#options
     const attachments = this.#attachmentsOf(sandbox)
     for (const path of attachments.map((local) => resolverPath([local], state())))
-      if (path) interior.servers.add(path.server)
-    const script = resolverScript(resolverPath(attachments, state()), interior.servers)
-    if (script === interior.script) return
+      if (path) setup.servers.add(path.server)
+    const script = resolverScript(resolverPath(attachments, state()), setup.servers)
+    if (script === setup.script) return
     try {
       // as an argument, because old versions of nft cannot read a socket
       succeed(await commands.host('nsenter', [`--net=${sandbox}`, 'nft', script]), 'nft')
-      interior.script = script
+      setup.script = script
     } catch (error) {
       if (!hasNamespace(sandbox)) return
       log.warn({ sandbox, reason: errorMessage(error) }, "could not lead a container's DNS queries to the name server")
@@ -175,16 +175,16 @@ export class ContainerInteriors {
 
   /** @param mayHaveNewEgress the engine may have created the egress network since the last look at its subnets */
   async #correctHosts({ sandbox = '' }: LocalAttachment, mayHaveNewEgress = false): Promise<void> {
-    const interior = this.#interiors.get(sandbox)
+    const setup = this.#setups.get(sandbox)
     const overlay = this.#attachmentsOf(sandbox).find((local) => this.#mayBePlain(local))
-    if (!interior || !overlay) return
+    if (!setup || !overlay) return
     try {
-      if (mayHaveNewEgress || !interior.hosts) interior.hosts = this.#findHosts(overlay)
-      const hosts = await interior.hosts
+      if (mayHaveNewEgress || !setup.hosts) setup.hosts = this.#findHosts(overlay)
+      const hosts = await setup.hosts
       if (hosts) await correctHostsFile(hosts.path, hosts.subnets)
-      else interior.hosts = undefined
+      else setup.hosts = undefined
     } catch (error) {
-      interior.hosts = undefined
+      setup.hosts = undefined
       this.#options.log.debug({ sandbox, reason: errorMessage(error) }, "could not correct a container's hosts file")
     }
   }

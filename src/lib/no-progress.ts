@@ -3,9 +3,9 @@
 import { formatDuration } from './go-text/fmt.ts'
 
 /** Longer than the pull of a large image, during which the cluster shows no change. */
-export const STANDSTILL_MS = 30 * 60_000
+export const NO_PROGRESS_MS = 30 * 60_000
 
-export class Standstill {
+export class NoProgressTimer {
   #state: string | undefined
   #sinceMs = 0
 
@@ -17,7 +17,7 @@ export class Standstill {
   }
 }
 
-export function standstillText(limitMs: number): string {
+export function noProgressText(limitMs: number): string {
   return `nothing has changed for ${limitText(limitMs)}`
 }
 

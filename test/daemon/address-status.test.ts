@@ -1,7 +1,7 @@
 // Which new address of its machine a node follows.
 
 import t from 'tap'
-import { fateOf } from '../../src/daemon/address-fate.ts'
+import { addressStatusOf } from '../../src/daemon/address-status.ts'
 import { hostSurvey } from '../../src/overlay/kernel/host-survey.ts'
 
 /** @param links addresses by device; `~` marks a temporary one */
@@ -19,21 +19,28 @@ const place = { device: 'eth0', beside: ['10.0.0.9'] }
 const GONE = { kind: 'gone', device: 'eth0' }
 
 t.test('the first sight of an address notes its device and the addresses beside it', async (t) => {
-  t.same(fateOf('10.0.0.1', undefined, present({ eth0: '10.0.0.9 10.0.0.1 fd00::1' })), { kind: 'here', place })
+  t.same(addressStatusOf('10.0.0.1', undefined, present({ eth0: '10.0.0.9 10.0.0.1 fd00::1' })), {
+    kind: 'here',
+    place,
+  })
   t.same(
-    fateOf('10.0.0.1', place, present({ eth0: '10.0.0.1 10.0.0.2' })),
+    addressStatusOf('10.0.0.1', place, present({ eth0: '10.0.0.1 10.0.0.2' })),
     { kind: 'here', place },
     'a successor may come early',
   )
-  t.same(fateOf('203.0.113.1', undefined, present({ eth0: '10.0.0.1' })), { kind: 'elsewhere' }, 'behind a NAT')
+  t.same(
+    addressStatusOf('203.0.113.1', undefined, present({ eth0: '10.0.0.1' })),
+    { kind: 'elsewhere' },
+    'behind a NAT',
+  )
 })
 
 t.test('only a single new address on the same device replaces a lost one', async (t) => {
-  const fate = (links: Readonly<Record<string, string>>) => fateOf('10.0.0.1', place, present(links))
-  t.same(fate({ eth0: '10.0.0.9 10.0.0.2 fd00::1', eth1: '10.1.0.1' }), { kind: 'replaced', by: '10.0.0.2' })
-  t.same(fate({ eth0: '10.0.0.9' }), GONE, 'not one that was there before')
-  t.same(fate({ eth1: '10.1.0.1' }), GONE, 'not one of another device')
-  t.same(fate({ eth0: '10.0.0.2 10.0.0.3' }), GONE, 'not one of two')
-  const six = fateOf('fd00::1', { device: 'eth0', beside: [] }, present({ eth0: 'fe80::1 ~fd01::9 fd01::1' }))
+  const status = (links: Readonly<Record<string, string>>) => addressStatusOf('10.0.0.1', place, present(links))
+  t.same(status({ eth0: '10.0.0.9 10.0.0.2 fd00::1', eth1: '10.1.0.1' }), { kind: 'replaced', by: '10.0.0.2' })
+  t.same(status({ eth0: '10.0.0.9' }), GONE, 'not one that was there before')
+  t.same(status({ eth1: '10.1.0.1' }), GONE, 'not one of another device')
+  t.same(status({ eth0: '10.0.0.2 10.0.0.3' }), GONE, 'not one of two')
+  const six = addressStatusOf('fd00::1', { device: 'eth0', beside: [] }, present({ eth0: 'fe80::1 ~fd01::9 fd01::1' }))
   t.same(six, { kind: 'replaced', by: 'fd01::1' }, 'not a link-local or temporary one')
 })

@@ -10,7 +10,7 @@ export interface AddressPlace {
   readonly beside: readonly string[]
 }
 
-export type AddressFate =
+export type AddressStatus =
   | { readonly kind: 'here'; readonly place: AddressPlace }
   /** The machine has never had it: it belongs to a NAT. */
   | { readonly kind: 'elsewhere' }
@@ -22,7 +22,11 @@ export type AddressFate =
  * cluster's traffic must not travel, and an address that was there before may only be the first one that returns after a boot.
  * @param place undefined: the node has never seen the address on this machine
  */
-export function fateOf(address: string, place: AddressPlace | undefined, present: readonly HostAddress[]): AddressFate {
+export function addressStatusOf(
+  address: string,
+  place: AddressPlace | undefined,
+  present: readonly HostAddress[],
+): AddressStatus {
   const lasting = (device: string): readonly string[] =>
     present.flatMap((one) =>
       one.device === device && one.isLasting && isIP(one.address) === isIP(address) ? [one.address] : [],
