@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { connect } from 'node:net'
 import { UnpackrStream } from 'msgpackr'
-import { encode } from '../src/lib/codec.ts'
+import { encode } from '../src/lib/encoding/codec.ts'
 
 const RPC_PROTOCOL = 1
 const CORES = 8

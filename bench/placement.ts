@@ -4,7 +4,7 @@
  * that both store with their tasks: lists of thousands of tasks would slow a cluster that still works.
  */
 import type { Lab } from '../lab/lab.ts'
-import { parseTime } from '../src/lib/clock.ts'
+import { parseTime } from '../src/lib/time/clock.ts'
 import { atRest } from './at-rest.ts'
 import { BenchCluster, until } from './bench-cluster.ts'
 import { Crowd } from './crowd.ts'

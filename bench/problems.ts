@@ -2,8 +2,8 @@
 
 import type { StoreObject } from '../src/api/objects.ts'
 import { STACK_LABEL } from '../src/api/stack-plan.ts'
-import { formatTime, SystemClock } from '../src/lib/clock.ts'
-import { atOnce } from '../src/lib/slices.ts'
+import { atOnce } from '../src/lib/async/slices.ts'
+import { formatTime, SystemClock } from '../src/lib/time/clock.ts'
 import { findProblems } from '../src/manager/problems/find-problems.ts'
 import { scopedView } from '../src/manager/rbac/scoped-view.ts'
 import { Store } from '../src/manager/store/store.ts'

@@ -4,9 +4,9 @@
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { SystemClock, sleep } from '../src/lib/clock.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SeededRandom, SystemRandom } from '../src/lib/random.ts'
+import { SystemClock, sleep } from '../src/lib/time/clock.ts'
 import { ConnectionRaftTransport } from '../src/raft/connection-raft-transport.ts'
 import { LevelRecordStore } from '../src/raft/level-record-store.ts'
 import { RaftNode } from '../src/raft/raft-node.ts'

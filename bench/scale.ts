@@ -4,7 +4,7 @@
  * Each size gets a new lab, so that its memory says nothing of the size before.
  */
 import type { LabHost } from '../lab/lab-host.ts'
-import { parseTime } from '../src/lib/clock.ts'
+import { parseTime } from '../src/lib/time/clock.ts'
 import { BenchCluster, pause, until } from './bench-cluster.ts'
 import { Crowd } from './crowd.ts'
 import { load } from './load.ts'

@@ -4,7 +4,7 @@
  * by a published port of another node.
  */
 
-import { parseTime } from '../src/lib/clock.ts'
+import { parseTime } from '../src/lib/time/clock.ts'
 import { secondLinkMs } from './bare.ts'
 import { type BenchCluster, until } from './bench-cluster.ts'
 import { deployed } from './deploy.ts'

@@ -2,7 +2,7 @@
  * Takes most end points and peers out of a simulated worker's assignments, after they have arrived and before they are decoded. The
  * leader's work stays the same. A thousand agents that keep all their records need 1.7 GiB, and its collection makes them miss heartbeats.
  */
-import type { Connection, Dialer } from '../src/lib/connection.ts'
+import type { Connection, Dialer } from '../src/lib/net/connection.ts'
 
 const START = Buffer.from('\xa4kind\xabassignments', 'latin1')
 /** after the frame's array, the protocol's version and the head of the message's map */

@@ -5,9 +5,9 @@
  */
 import Docker from 'dockerode'
 import type { Task } from '../src/api/objects.ts'
-import { SystemClock } from '../src/lib/clock.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemRandom } from '../src/lib/random.ts'
+import { SystemClock } from '../src/lib/time/clock.ts'
 import { DockerExecutor } from '../src/worker/docker/docker-executor.ts'
 import { Limiter } from '../src/worker/docker/limiter.ts'
 import { TaskManager } from '../src/worker/task-manager.ts'

@@ -2,7 +2,7 @@
 
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { compareText } from '../src/lib/compare-text.ts'
+import { compareText } from '../src/lib/text/compare-text.ts'
 import { findBusybox, findPostgres, findRedis, findServer, librariesOf, type Program } from './image-sources.ts'
 import { projectRoot } from './layout.ts'
 import { machineNode } from './product-node.ts'

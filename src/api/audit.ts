@@ -1,6 +1,6 @@
 // A record of the audit log: who asked for what, and how it ended. It names objects and fields, and holds only values that cannot be secrets.
 
-import { escapeUnits } from '../lib/escape-units.ts'
+import { escapeUnits } from '../lib/text/escape-units.ts'
 import type { Identity } from './rbac/caller.ts'
 import type { Action } from './rbac/rights.ts'
 import type { ReleaseCause } from './releases/records.ts'

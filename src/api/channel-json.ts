@@ -1,6 +1,6 @@
 // Channels in the API: `/swarmd/channels`. A client can write the address, but never read it.
 
-import { formatTime } from '../lib/clock.ts'
+import { formatTime } from '../lib/time/clock.ts'
 import { LIMITS } from './limits.ts'
 import { CHANNEL_TYPES, type ChannelSettings, type ChannelType, isMuted } from './notify/records.ts'
 import type { Channel } from './objects.ts'

@@ -1,6 +1,6 @@
 // Reads the container options among a service's labels.
 
-import { compareText } from '../lib/compare-text.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 import type { EngineFields } from './settings/container-values.ts'
 import { CONTAINER_LABEL_PREFIX, CONTAINER_OPTIONS } from './settings/containers.ts'
 import { type Setting, validValue, valueProblem } from './settings/setting.ts'

@@ -2,7 +2,7 @@
 // store and sends them to workers as assignments; the worker passes them on to `swarmd-net` unchanged. Addresses are
 // written without a prefix length unless a comment says CIDR.
 
-import { type IpAddress, parseAddress } from '../lib/cidr.ts'
+import { type IpAddress, parseAddress } from '../lib/ip/cidr.ts'
 import type { HttpRole } from './http/backend-address.ts'
 
 /**

@@ -1,5 +1,5 @@
 // The messages between a worker and a manager on a `/session` connection. Every frame is
-// encode([DISPATCHER_PROTOCOL_VERSION, message]), with `encode` from src/lib/codec.ts. The worker connects and sends
+// encode([DISPATCHER_PROTOCOL_VERSION, message]), with `encode` from src/lib/encoding/codec.ts. The worker connects and sends
 // `hello`, then `status` and `heartbeat`. The manager answers with `welcome` or `redirect`. After `welcome`, the
 // manager sends a complete set of `assignments`, less what the worker has already (resumption.ts), and later only changes.
 

@@ -1,6 +1,6 @@
 // The addresses that the data plane of every node uses for itself, and the cluster's settings that choose them.
 
-import { addressCount, type Cidr, containsCidr, formatCidr, overlaps, parseAddress, parseCidr } from '../lib/cidr.ts'
+import { addressCount, type Cidr, containsCidr, formatCidr, overlaps, parseAddress, parseCidr } from '../lib/ip/cidr.ts'
 import type { SwarmSpec } from './spec.ts'
 
 export const NODE_SUBNET_LABEL = 'io.swarmctl.node-subnet'

@@ -1,7 +1,7 @@
 // Limits for secrets, configs, networks, and the requests to create or join a cluster, with Swarm's error texts.
 
-import { containsAddress, containsCidr, overlaps, parseAddress, parseCidr } from '../lib/cidr.ts'
 import { quote } from '../lib/go-text/fmt.ts'
+import { containsAddress, containsCidr, overlaps, parseAddress, parseCidr } from '../lib/ip/cidr.ts'
 import { DEFAULT_SUBNET_SIZE } from './defaults.ts'
 import { LIMITS } from './limits.ts'
 import type { ConfigSpec, IpamConfig, NetworkSpec, SecretSpec } from './spec.ts'

@@ -1,6 +1,6 @@
 // Facts that follow from a stored object alone, such as whether a task occupies its node.
 
-import { type Cidr, parseCidr } from '../lib/cidr.ts'
+import { type Cidr, parseCidr } from '../lib/ip/cidr.ts'
 import { ENCRYPTED_OPTION } from './object-checks.ts'
 import type { Network, Service, Task } from './objects.ts'
 import { isTerminal, isToRun, type PortConfig, TASK_STATES } from './spec.ts'

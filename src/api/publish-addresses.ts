@@ -2,7 +2,7 @@
 // addresses, because Docker's API has no field for them. A node opens the port only on the listed addresses that the
 // node has. If it has none of them, it does not open the port.
 
-import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../lib/cidr.ts'
+import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../lib/ip/cidr.ts'
 import type { Labels, PortConfig, ServiceSpec } from './spec.ts'
 
 /**

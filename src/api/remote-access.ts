@@ -1,7 +1,7 @@
 // Access to the API from other machines, with client certificates from the cluster's CA. A certificate is valid only while the store has
 // its serial number, so no revocation list is needed. Below feature level 9, the store has it in a label of the cluster.
 
-import { parseTime } from '../lib/clock.ts'
+import { parseTime } from '../lib/time/clock.ts'
 import type { UserCertificate, UserRecord } from './rbac/records.ts'
 import { ADMIN } from './rbac/rights.ts'
 import type { AccessState, RightsJson } from './rbac/user-json.ts'

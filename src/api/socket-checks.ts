@@ -1,7 +1,7 @@
 // Which tasks get a socket with a role, and what would lead them past it. A task without a role is an admin, so every doubt is a refusal.
 
 import { posix } from 'node:path'
-import { suggestions } from '../lib/suggest.ts'
+import { suggestions } from '../lib/text/suggest.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from './rbac/socket-role.ts'
 import { nameAfterPrefix } from './settings/meant-setting.ts'
 import type { Labels, MountSpec, ServiceSpec } from './spec.ts'

@@ -1,7 +1,7 @@
 // Users can choose the virtual IP address of a service on a network. The address is stored in a service label, one for
 // each network, because Docker's API has no field for it. The service keeps the address as long as the service exists.
 
-import { formatAddress, parseAddress } from '../lib/cidr.ts'
+import { formatAddress, parseAddress } from '../lib/ip/cidr.ts'
 import type { Labels } from './spec.ts'
 
 export const STATIC_ADDRESS_LABELS = /^io\.swarmctl\.network\.(.+)\.ip$/s

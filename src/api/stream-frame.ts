@@ -1,7 +1,7 @@
 // Encodes the frames of `/bulk` connections. Data frames bypass the general codec, because each of its copies is a new buffer, and
 // collecting these buffers took half of a manager's processor time while it passed a volume on.
 
-import { decode, encode } from '../lib/codec.ts'
+import { decode, encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type StreamFrame } from './dispatcher.ts'
 

@@ -2,8 +2,8 @@
 // other side has allowed. So a slow reader makes the sender wait, instead of filling memory or delaying other streams.
 
 import { Duplex } from 'node:stream'
-import { BufferCollector } from '../lib/buffer-collector.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
+import { BufferCollector } from '../lib/process/buffer-collector.ts'
 import type { StreamFrame } from './dispatcher.ts'
 import type { CommandNote } from './node-command.ts'
 

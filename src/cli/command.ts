@@ -2,7 +2,7 @@
 // the type of that object, and the context that `run` receives.
 
 import type { Duplex, Readable, Writable } from 'node:stream'
-import type { Clock } from '../lib/clock.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { ApiClient } from './docker/client.ts'
 import type { DockerConfig } from './docker/docker-config.ts'
 import type { BROKEN_PIPE } from './line/cli-error.ts'

@@ -1,6 +1,6 @@
 // Help pages in the layout of the docker CLI.
 
-import { compareText } from '../lib/compare-text.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 import type { Command } from './command.ts'
 import type { Flag } from './line/flag.ts'
 import { globalFlags } from './line/global-flags.ts'

@@ -5,10 +5,10 @@
 import { LIMITS } from '../api/limits.ts'
 import { addressProblem, isEveryAddress, labelOfPort, portName } from '../api/publish-addresses.ts'
 import type { Labels, PortConfig } from '../api/spec.ts'
-import { parseAddress, parseCidr } from '../lib/cidr.ts'
+import { groupBy } from '../lib/collections/group-by.ts'
 import { parseCsvRecord } from '../lib/go-text/csv.ts'
 import { cut, ValueError } from '../lib/go-text/strconv.ts'
-import { groupBy } from '../lib/group-by.ts'
+import { parseAddress, parseCidr } from '../lib/ip/cidr.ts'
 import { CliError } from './line/cli-error.ts'
 
 export interface Publication {

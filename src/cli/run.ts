@@ -1,10 +1,10 @@
 // Runs one command line: finds the command, parses its flags, runs it and returns the exit code.
 
 import { LOCAL_DOCKER } from '../api/rbac/local-docker.ts'
-import { type Clock, SystemClock } from '../lib/clock.ts'
 import { errorCode } from '../lib/errors.ts'
-import { shortMessage } from '../lib/short-message.ts'
-import { suggestionList, suggestions } from '../lib/suggest.ts'
+import { shortMessage } from '../lib/text/short-message.ts'
+import { suggestionList, suggestions } from '../lib/text/suggest.ts'
+import { type Clock, SystemClock } from '../lib/time/clock.ts'
 import { VERSION } from '../lib/version.ts'
 import type { Command, Context } from './command.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'

@@ -2,8 +2,8 @@
 
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { formatAddress, type IpFamily, parseAddress } from '../lib/cidr.ts'
 import { CodedError } from '../lib/errors.ts'
+import { formatAddress, type IpFamily, parseAddress } from '../lib/ip/cidr.ts'
 
 export const DEFAULT_LISTEN_ADDRESS = '0.0.0.0:2377'
 const DEFAULT_PORT = 2377

@@ -6,10 +6,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
-import type { Clock } from '../lib/clock.ts'
-import type { Connection, Gate, PeerIdentity } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import type { Connection, Gate, PeerIdentity } from '../lib/net/connection.ts'
 import {
   type Client,
   clientOf,
@@ -17,8 +16,15 @@ import {
   expiredClientOf,
   type TlsCredentials,
   type TlsServer,
-} from '../lib/tls.ts'
-import { type ConnectionLimits, type Refusal, refusalBody, refuseUpgrade, WsAcceptor } from '../lib/ws-connection.ts'
+} from '../lib/net/tls.ts'
+import {
+  type ConnectionLimits,
+  type Refusal,
+  refusalBody,
+  refuseUpgrade,
+  WsAcceptor,
+} from '../lib/net/ws-connection.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { Access } from '../manager/ca/authorize.ts'
 
 export type ConnectionHandler = (connection: Connection) => void

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { realpath } from 'node:fs/promises'
 import { CodedError } from '../lib/errors.ts'
-import { holderOf, SocketLock } from '../lib/socket-lock.ts'
+import { holderOf, SocketLock } from '../lib/process/socket-lock.ts'
 
 const TRIES = 100
 /**

@@ -3,11 +3,11 @@
 
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import type { Clock } from '../lib/clock.ts'
 import { CodedError } from '../lib/errors.ts'
-import { levelPaths } from '../lib/level-file.ts'
+import { namesIn } from '../lib/files/names-in.ts'
+import { levelPaths } from '../lib/leveldb/level-file.ts'
 import type { Log } from '../lib/log.ts'
-import { namesIn } from '../lib/names-in.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { withCopy } from './identity/mirrored-file.ts'
 
 export interface EarlierStateOptions {

@@ -1,9 +1,9 @@
 // Logs an error when the Docker Engine enters a Swarm of its own while swarmd runs, for example after `docker swarm init` on the engine's
 // socket. That Swarm and swarmd's cluster would compete for ports and networks, so swarmd refuses to start beside such an engine.
 
-import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { EventFilters } from '../worker/docker/engine-client.ts'
 import { enginesSwarmProblem, refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
 import type { Engine } from './engine/engine.ts'

@@ -1,7 +1,7 @@
-// Reads small JSON files with this machine's state; lib/durable-file.ts writes them.
+// Reads small JSON files with this machine's state; lib/files/durable-file.ts writes them.
 
 import { readFile } from 'node:fs/promises'
-import { parseChecked } from '../lib/checksum.ts'
+import { parseChecked } from '../lib/encoding/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 
 /**

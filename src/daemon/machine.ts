@@ -2,9 +2,9 @@
 
 import type { Duplex } from 'node:stream'
 import type { NodeDescription } from '../api/spec.ts'
-import type { Clock } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import type { SocketSource } from '../worker/docker/container-body.ts'
 import type { RoleSockets } from '../worker/docker/role-sockets.ts'

@@ -8,7 +8,7 @@ import { delimiter, join, resolve as resolvePath } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import { nodeProgram } from '../lib/node-program.ts'
+import { nodeProgram } from '../lib/process/node-program.ts'
 import { problemOf } from '../overlay/kernel/commands.ts'
 import { hostCommand } from '../overlay/kernel/host-command.ts'
 

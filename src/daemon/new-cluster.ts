@@ -3,8 +3,8 @@
 
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { Cluster, Network, Node } from '../api/objects.ts'
+import { createKey, createRequest } from '../lib/crypto/x509.ts'
 import type { Random } from '../lib/random.ts'
-import { createKey, createRequest } from '../lib/x509.ts'
 import { ingressNetwork } from '../manager/addresses/ingress-network.ts'
 import { withNodeRanges } from '../manager/addresses/node-range-choice.ts'
 import { createCluster, createFirstNode } from '../manager/ca/create-cluster.ts'

@@ -2,10 +2,10 @@
 // start, each is repaired from its copy. If that fails, no node runs, so nothing touches containers, volumes or the Raft log.
 
 import { existsSync } from 'node:fs'
-import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import { setAside } from '../lib/files/set-aside.ts'
 import type { Log } from '../lib/log.ts'
-import { setAside } from '../lib/set-aside.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'

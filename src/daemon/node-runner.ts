@@ -2,11 +2,11 @@
 // containers are removed; all other errors are reported.
 
 import { once } from 'node:events'
-import type { Clock } from '../lib/clock.ts'
+import { poll } from '../lib/async/poll.ts'
+import { withinTime } from '../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import { poll } from '../lib/poll.ts'
-import { withinTime } from '../lib/within-time.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { ClusterNode } from './cluster-node.ts'
 
 const REMOVE_CONTAINERS_TIMEOUT_MS = 60_000

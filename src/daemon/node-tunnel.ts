@@ -5,7 +5,7 @@
 import type { Duplex } from 'node:stream'
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { CodedError } from '../lib/errors.ts'
-import { type PeerClient, readBody } from '../lib/tls-request.ts'
+import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { Manager } from '../manager/manager.ts'
 import { FORWARD_PREFIX } from './api/access/state-access.ts'
 import { callerHeader, managerCaller } from './api/http/caller-header.ts'

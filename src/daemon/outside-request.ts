@@ -6,9 +6,9 @@ import { request as tlsRequest } from 'node:https'
 import { isIP, type Socket } from 'node:net'
 import { unescape as decodePercent } from 'node:querystring'
 import { connect } from 'node:tls'
-import { containsAddress, parseAddress, parseCidr } from '../lib/cidr.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
-import { responseTo } from '../lib/http-exchange.ts'
+import { containsAddress, parseAddress, parseCidr } from '../lib/ip/cidr.ts'
+import { responseTo } from '../lib/net/http-exchange.ts'
 
 export interface OutsideRequest {
   readonly url: string

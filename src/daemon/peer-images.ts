@@ -3,8 +3,8 @@
 
 import { parseBuiltImage, variantNames } from '../api/images/built-image.ts'
 import type { Node } from '../api/objects.ts'
-import type { Clock } from '../lib/clock.ts'
 import { CodedError } from '../lib/errors.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { ImageCopier } from '../manager/dispatcher/image-supply.ts'
 import { type ImageRoute, passImage } from '../manager/links/pass-image.ts'
 import type { Manager } from '../manager/manager.ts'

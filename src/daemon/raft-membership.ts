@@ -4,7 +4,7 @@
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
-import { type PeerClient, readBody } from '../lib/tls-request.ts'
+import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { MemberCall, MemberCallRequest } from '../manager/consensus-member.ts'
 import type { Manager } from '../manager/manager.ts'
 import type { ControlPort } from './control-port.ts'

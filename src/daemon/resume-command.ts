@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { SystemClock } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
+import { SystemClock } from '../lib/time/clock.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
 import { resumeListed } from '../worker/volumes/pause-guard.ts'
 import { VolumeContainers } from '../worker/volumes/volume-containers.ts'

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createSecureContext, type TlsOptions } from 'node:tls'
 import { LIMITS } from '../api/limits.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
-import { readFileWithin } from '../lib/read-file.ts'
+import { readFileWithin } from '../lib/files/read-file.ts'
 
 export interface TlsFlags {
   readonly tls?: boolean | undefined

@@ -3,9 +3,9 @@
 // member. The caller provides the transport: HTTPS in swarmd, the simulated network in the simulator.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { Manager, MemberRequest } from './manager.ts'
 import { OWN_FEATURE_LEVEL } from './store/own-level.ts'
 

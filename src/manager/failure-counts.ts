@@ -3,7 +3,7 @@
 
 import { isEndedByNode } from '../api/convergence/failure-series.ts'
 import type { Task } from '../api/objects.ts'
-import { parseTime } from '../lib/clock.ts'
+import { parseTime } from '../lib/time/clock.ts'
 import type { StoreEvent } from './store/types.ts'
 
 export interface Failures {

@@ -2,12 +2,12 @@
 // scope, and a new term waits until the loops of the previous one have ended.
 
 import { setMaxListeners } from 'node:events'
-import type { Clock } from '../lib/clock.ts'
+import { Scope } from '../lib/async/scope.ts'
+import { inSlices } from '../lib/async/slices.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
-import { Scope } from '../lib/scope.ts'
-import { inSlices } from '../lib/slices.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { Allocator } from './allocator/allocator.ts'
 import type { VolumeLoops } from './control/volumes/volume-maintenance.ts'
 import { createControlLoops } from './control-loops.ts'

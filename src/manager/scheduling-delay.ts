@@ -1,7 +1,7 @@
 // Measures how long tasks take from their creation until they run: Swarm's `swarm_dispatcher_scheduling_delay_seconds`.
 
-import { parseTime } from '../lib/clock.ts'
-import { Histogram } from '../lib/histogram.ts'
+import { Histogram } from '../lib/collections/histogram.ts'
+import { parseTime } from '../lib/time/clock.ts'
 import type { StoreEvent } from './store/types.ts'
 
 /** The buckets reach up to five minutes, because starting a container can take long. */

@@ -2,7 +2,7 @@
 // election they wait, so that they neither slow it down nor come back too early. The leader lets in a few in each turn of the event loop,
 // so that Raft and the open sessions get their turns too.
 
-import type { Clock, Timer } from '../lib/clock.ts'
+import type { Clock, Timer } from '../lib/time/clock.ts'
 
 /**
  * `undecided`: this manager knows no leader, or has won and still applies the log. `busy`: it leads, but many admitted workers still wait

@@ -3,9 +3,9 @@
 
 import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
 import { isFenced } from '../api/object-facts.ts'
-import { encode } from '../lib/codec.ts'
-import type { Connection, Gate } from '../lib/connection.ts'
+import { encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'
+import type { Connection, Gate } from '../lib/net/connection.ts'
 import type { StoreView } from './store/types.ts'
 
 export interface StandbysOptions {

@@ -20,8 +20,8 @@ import {
   type WantedService,
   type WantedStack,
 } from '../api/stack-plan.ts'
-import { compareText } from '../lib/compare-text.ts'
-import { integerOf } from '../lib/exact-json.ts'
+import { integerOf } from '../lib/encoding/exact-json.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 
 /** Used in place of the id of an object that is not created yet. */
 const NEW_ID = 'new'

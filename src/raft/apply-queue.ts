@@ -1,8 +1,8 @@
 // Applies committed entries and snapshots to the state machine, in order. The work is cut into short slices, between
 // which the event loop can do other work.
 
-import type { Clock } from '../lib/clock.ts'
 import { assert } from '../lib/errors.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { decodeEnvelope } from './proposal-envelope.ts'
 import type { StateMachine } from './raft-node-types.ts'
 import type { RaftStorage } from './raft-storage.ts'

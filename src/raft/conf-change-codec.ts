@@ -1,7 +1,7 @@
 // Encodes a membership change for a log entry, as an array with a format version, so that later releases can still read
 // the entry.
 
-import { decode, encode } from '../lib/codec.ts'
+import { decode, encode } from '../lib/encoding/codec.ts'
 import { assert } from '../lib/errors.ts'
 import type { ConfChange, ConfChangeStep } from './types.ts'
 

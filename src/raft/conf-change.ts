@@ -3,7 +3,7 @@
 // Several steps go through a joint configuration, in which a majority of the old voters and a majority of the new
 // voters must agree.
 
-import { compareText } from '../lib/compare-text.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 import type { ConfChange, ConfChangeStep, ConfState, Member, RaftId } from './types.ts'
 
 /** `error` is a text for users that says why the change is impossible in this configuration. */

@@ -1,11 +1,11 @@
 // Sends Raft messages between members over connections to their control ports. A member dials one connection to each
 // peer for its messages, and another one for each snapshot, so that a snapshot never delays a heartbeat.
 
-import type { Clock } from '../lib/clock.ts'
-import type { Connection, Dialer } from '../lib/connection.ts'
 import { assert, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import type { Connection, Dialer } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { type LinkLimits, PeerLink } from './peer-link.ts'
 import { SnapshotReceiver, sendSnapshotStream, snapshotFailed } from './snapshot-stream.ts'
 import type { RaftTransport, SnapshotMessage, TransportHandlers } from './transport.ts'

@@ -1,7 +1,7 @@
 // Processes the core's Ready batches in the order that core-types.ts requires: sends messages, writes to disk, and
 // queues committed entries to be applied.
 
-import type { Clock, Timer } from '../lib/clock.ts'
+import type { Clock, Timer } from '../lib/time/clock.ts'
 import type { ApplyQueue } from './apply-queue.ts'
 import type { RaftCore } from './core.ts'
 import type { Ready } from './core-types.ts'

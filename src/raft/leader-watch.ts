@@ -1,10 +1,10 @@
 // Replaces a leader at once if its process has ended, without waiting for the core's election timeout. Also notices
 // when a leadership transfer succeeds or fails.
 
-import type { Clock, Timer } from '../lib/clock.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
+import type { Clock, Timer } from '../lib/time/clock.ts'
 import type { RaftCore } from './core.ts'
 import type { SoftState } from './core-types.ts'
 import type { RaftId } from './types.ts'

@@ -1,7 +1,7 @@
 // Stores Raft's records in LevelDB, for production.
 
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
-import { type FullDiskPolicy, isDiskFull, LevelFile } from '../lib/level-file.ts'
+import { type FullDiskPolicy, isDiskFull, LevelFile } from '../lib/leveldb/level-file.ts'
 import { stateLost } from './damage.ts'
 import type { RecordOperation, RecordStore, RecordWriteOptions } from './record-store.ts'
 

@@ -1,7 +1,7 @@
 // The public status of a RaftNode, derived from the core's status.
 
-import { compareText } from '../lib/compare-text.ts'
 import { CodedError } from '../lib/errors.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 import type { CoreStatus } from './core-types.ts'
 import type { RaftNodeStatus } from './raft-node-types.ts'
 import type { ConfState, RaftId } from './types.ts'

@@ -1,12 +1,12 @@
 // The outgoing connection to one peer. It is dialed when there is something to send, kept open, and dialed again after
 // a loss. Messages that cannot be sent yet wait in a queue of limited size.
 
-import { backoffMs, jitteredMs } from '../lib/backoff.ts'
-import { type Clock, type Timer, untilMultipleMs } from '../lib/clock.ts'
-import type { CloseInfo, Connection, Dialer } from '../lib/connection.ts'
+import { backoffMs, jitteredMs } from '../lib/async/backoff.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import type { CloseInfo, Connection, Dialer } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
 import { messageBytes } from './message-codec.ts'
 import { splitMessage } from './split-message.ts'
 import {

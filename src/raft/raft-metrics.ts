@@ -1,6 +1,6 @@
 // Counters of a RaftNode, for the metrics exporter.
 
-import { Histogram } from '../lib/histogram.ts'
+import { Histogram } from '../lib/collections/histogram.ts'
 
 /** upper bounds of the histogram's buckets, in milliseconds */
 const SYNC_BUCKETS_MS: readonly number[] = [0.25, 0.5, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]

@@ -1,8 +1,8 @@
 // The interface of RaftNode: options with defaults, the state machine, status and events.
 
-import type { Clock } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { CoreLimits } from './core-types.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { RaftTransport } from './transport.ts'

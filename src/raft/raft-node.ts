@@ -1,9 +1,9 @@
 // A member of a Raft cluster: connects the deterministic core with a clock, a disk and a network, and applies committed
 // entries. Other folders use only this class, with its storage and transport.
 
-import { sleep } from '../lib/clock.ts'
+import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { assert, CodedError, errorCode, errorMessage } from '../lib/errors.ts'
-import { Scope, untilAborted } from '../lib/scope.ts'
+import { sleep } from '../lib/time/clock.ts'
 import { ApplyQueue } from './apply-queue.ts'
 import { isJoint } from './conf-change.ts'
 import { bootstrapState, RaftCore } from './core.ts'

@@ -2,8 +2,8 @@
 // arrive during a sync share the next sync (group commit). At the start, recovery checks that the data is complete and
 // unchanged.
 
-import type { Clock } from '../lib/clock.ts'
 import { assert, CodedError, errorMessage } from '../lib/errors.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { KeptSnapshots, type SnapshotRecord } from './kept-snapshots.ts'
 import { corrupt, type RecordCodec } from './record-codec.ts'
 import type { RecordOperation, RecordStore } from './record-store.ts'

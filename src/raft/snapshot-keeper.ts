@@ -1,9 +1,9 @@
 // Decides when to take a snapshot and how much of the log to keep. Also sends snapshots to followers and receives them
 // from a leader.
 
-import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { RaftMetrics } from './raft-metrics.ts'
 import type { RaftConfig, StateMachine } from './raft-node-types.ts'
 import type { RaftStorage, SavedSnapshot } from './raft-storage.ts'

@@ -1,9 +1,9 @@
 // Sends a snapshot to a slow follower over its own connection, in chunks. The sender waits while too many chunks are
 // not processed yet, so that neither side holds more than a few in memory.
 
-import { type Clock, sleep } from '../lib/clock.ts'
-import type { Connection } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import type { Connection } from '../lib/net/connection.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { SnapshotMessage } from './transport.ts'
 import { decodeFrame, encodeFrame, encodeMessages, type Hello, malformed } from './transport-frames.ts'
 

@@ -1,7 +1,7 @@
 // Encodes and decodes the content of Raft's durable records. Each kind of record has a format version. The order of a
 // record's fields is part of its format.
 
-import { decode, encode } from '../lib/codec.ts'
+import { decode, encode } from '../lib/encoding/codec.ts'
 import { decodeConfState, encodeConfState } from './conf-state-codec.ts'
 import type { KeptSnapshot, SnapshotRecord } from './kept-snapshots.ts'
 import { corrupt, unknownFormat } from './record-codec.ts'

@@ -1,7 +1,7 @@
 // Turns time into the core's ticks. A leader that has had no work for a while rests: it gets half an election timeout of ticks at once,
 // and so wakes up and sends heartbeats less often. Work ends the rest, because a busy process may stall.
 
-import { type Clock, type Timer, untilMultipleMs } from '../lib/clock.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
 
 export interface TickerOptions {
   readonly clock: Clock

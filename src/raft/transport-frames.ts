@@ -1,7 +1,7 @@
 // Encodes and decodes the frames that Raft's connections carry. A frame is an array that begins with a format version
 // and its kind. The first frame of a connection names the sender and the receiver.
 
-import { decode, encode } from '../lib/codec.ts'
+import { decode, encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 import { decodeMessage, encodeMessage } from './message-codec.ts'
 import { unknownFormat } from './record-codec.ts'

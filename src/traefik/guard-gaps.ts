@@ -1,8 +1,8 @@
 // Finds the places where a guard of one service does not cover what its author expects of another service.
 
 import { checksClient, type Route, routeUrl } from '../api/routes/route.ts'
-import { groupBy } from '../lib/group-by.ts'
-import { someOf } from '../lib/some-of.ts'
+import { groupBy } from '../lib/collections/group-by.ts'
+import { someOf } from '../lib/text/some-of.ts'
 import { includesHost } from './traefik-rule.ts'
 
 export interface NamedRoute {

@@ -5,7 +5,7 @@ import { HTTP_LABEL } from '../api/settings/routes.ts'
 import { isRouteOption, settingOf } from '../api/settings/table.ts'
 import { ROUTES_ARE_OPEN, routeLabelWarnings } from '../api/settings/warnings.ts'
 import type { Labels, ServiceSpec } from '../api/spec.ts'
-import { suggestions } from '../lib/suggest.ts'
+import { suggestions } from '../lib/text/suggest.ts'
 import { guardingLabel } from './traefik-labels.ts'
 import type { Middleware } from './traefik-middlewares.ts'
 

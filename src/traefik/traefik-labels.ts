@@ -15,8 +15,8 @@ import { itemsOf, numberOf, orElse, switchOf } from '../api/routes/route-values.
 import { HTTP_LABEL } from '../api/settings/routes.ts'
 import { settingOf } from '../api/settings/table.ts'
 import type { Labels } from '../api/spec.ts'
-import { parseAddress } from '../lib/cidr.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
+import { parseAddress } from '../lib/ip/cidr.ts'
 import {
   type Fields,
   type Middleware,

@@ -8,7 +8,7 @@ import { isFenced } from '../api/object-facts.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import { type Digests, OBJECTS, type UpdateSummary } from '../api/resumption.ts'
 import type { NodeDescription } from '../api/spec.ts'
-import { compareText } from '../lib/compare-text.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 import type { ResolvedTask } from './executor.ts'
 
 export type AssignmentsMessage = Extract<ManagerMessage, { kind: 'assignments' }>

@@ -3,10 +3,10 @@
 
 import type { AttachmentAnswer, AttachmentRequest, WorkerMessage } from '../api/dispatcher.ts'
 import type { Task } from '../api/objects.ts'
-import { type Clock, sleep, type Timer } from '../lib/clock.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
+import { type Clock, sleep, type Timer } from '../lib/time/clock.ts'
 
 export type Attached = Extract<AttachmentAnswer, { kind: 'attached' }>
 

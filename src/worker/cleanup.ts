@@ -1,10 +1,10 @@
 // Removes from a machine what its tasks have left: files of ended tasks, and everything when the node leaves the cluster.
 
-import type { Clock } from '../lib/clock.ts'
+import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
-import { Scope, untilAborted } from '../lib/scope.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import type { Executor } from './executor.ts'
 import { TaskManager } from './task-manager.ts'

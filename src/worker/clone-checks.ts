@@ -7,12 +7,12 @@ import {
   type ManagerMessage,
   type WorkerMessage,
 } from '../api/dispatcher.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
-import { encode } from '../lib/codec.ts'
-import { type Connection, type Dialer, isUnreachable } from '../lib/connection.ts'
+import { unlessAborted } from '../lib/async/scope.ts'
+import { withinTime } from '../lib/async/within-time.ts'
+import { encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'
-import { unlessAborted } from '../lib/scope.ts'
-import { withinTime } from '../lib/within-time.ts'
+import { type Connection, type Dialer, isUnreachable } from '../lib/net/connection.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import { dialManager } from './dial-manager.ts'
 import { readFrame } from './read-frame.ts'
 

@@ -1,8 +1,8 @@
 // Opens a connection from a worker to a manager, for a session, as a standby, or for a node stream.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
-import type { Connection, Dialer, LeaderOnly } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
+import type { Connection, Dialer, LeaderOnly } from '../lib/net/connection.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
 /** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */

@@ -1,9 +1,9 @@
 // A time limit for the requests that open a log. Reading has none: a search or a slow reader may keep a working log silent for long.
 
-import type { Clock } from '../lib/clock.ts'
+import { untilAborted } from '../lib/async/scope.ts'
+import { withinTime } from '../lib/async/within-time.ts'
 import { CodedError } from '../lib/errors.ts'
-import { untilAborted } from '../lib/scope.ts'
-import { withinTime } from '../lib/within-time.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { stepAborted } from './executor.ts'
 
 const ANSWER_MS = 10_000

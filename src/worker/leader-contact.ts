@@ -2,8 +2,8 @@
 // (`Task.stopAloneAfterMs`). The time counts from the sending of the last answered message, because the leader cannot have heard the
 // worker earlier. The worker's own stalls count too: the managers do not wait for them.
 
-import { realClock } from '../lib/awake-clock.ts'
-import type { Clock } from '../lib/clock.ts'
+import { realClock } from '../lib/time/awake-clock.ts'
+import type { Clock } from '../lib/time/clock.ts'
 
 export interface Contact {
   /** `unsure`: the worker cannot know how long it has been alone, and still tries to reach a leader */

@@ -1,11 +1,11 @@
 // Stores the worker's state in a LevelDB directory, which only one process can open at a time. A damaged directory is set
 // aside: the leader sends the assignments again, and the engine shows what has become of the tasks.
 
-import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
-import { LevelFile, levelPaths } from '../lib/level-file.ts'
+import { setAside } from '../lib/files/set-aside.ts'
+import { LevelFile, levelPaths } from '../lib/leveldb/level-file.ts'
 import type { Log } from '../lib/log.ts'
-import { setAside } from '../lib/set-aside.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import { fromRecords, toRecords, type WorkerChange, type WorkerState, type WorkerStorage } from './worker-storage.ts'
 
 export interface LevelWorkerStorageOptions {

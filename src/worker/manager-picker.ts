@@ -5,8 +5,8 @@
 // If the worker cannot reach the leader that a follower has named, that follower passes the connection on.
 
 import { type ManagerAddress, returnMs } from '../api/dispatcher.ts'
-import { backoffMs, jitteredMs } from '../lib/backoff.ts'
-import type { LeaderOnly } from '../lib/connection.ts'
+import { backoffMs, jitteredMs } from '../lib/async/backoff.ts'
+import type { LeaderOnly } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
 import type { ManagerRoute } from './dial-manager.ts'
 

@@ -1,10 +1,10 @@
 // Keeps the engine's description of this node up to date: reads it every few seconds, and whenever something may have changed.
 
 import type { NodeDescription } from '../api/spec.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
+import { unlessAborted } from '../lib/async/scope.ts'
 import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import { unlessAborted } from '../lib/scope.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { EngineFacts } from './engine-watch.ts'
 
 export interface NodeDescriberOptions {

@@ -6,8 +6,8 @@ import { pipeline } from 'node:stream/promises'
 import type { StreamFrame } from '../api/dispatcher.ts'
 import { decodeFrame, encodeFrame } from '../api/stream-frame.ts'
 import { Tunnel } from '../api/tunnel.ts'
-import type { Connection } from '../lib/connection.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
+import type { Connection } from '../lib/net/connection.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024
 

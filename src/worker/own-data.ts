@@ -5,7 +5,7 @@ import { dataMounts } from '../api/data-mounts.ts'
 import type { Task } from '../api/objects.ts'
 import type { FoundVolume } from '../api/volumes/commands.ts'
 import { labelledToStay } from '../api/volumes/labels.ts'
-import { compareText } from '../lib/compare-text.ts'
+import { compareText } from '../lib/text/compare-text.ts'
 
 export interface OwnData {
   /** the name of a volume, or the source of a bind mount */

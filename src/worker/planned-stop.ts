@@ -3,7 +3,7 @@
 import type { ManagerAddress, WorkerMessage } from '../api/dispatcher.ts'
 import type { Task } from '../api/objects.ts'
 import { PLANNED_STOP_MS } from '../api/witness.ts'
-import type { Clock } from '../lib/clock.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import { Departure, type WitnessHost, watched } from './departure.ts'
 import type { Session, Welcome } from './session.ts'

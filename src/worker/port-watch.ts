@@ -4,7 +4,7 @@
 import { LIMITS } from '../api/limits.ts'
 import { mayBeRandom } from '../api/listening.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
-import type { Clock, Timer } from '../lib/clock.ts'
+import type { Clock, Timer } from '../lib/time/clock.ts'
 import type { Executor, ObservedContainer } from './executor.ts'
 import { listenWait } from './listen-wait.ts'
 

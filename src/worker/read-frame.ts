@@ -1,7 +1,7 @@
 // The frame around each message from a manager, in a session and on a standby connection.
 
 import { DISPATCHER_PROTOCOL_VERSION } from '../api/dispatcher.ts'
-import { decode } from '../lib/codec.ts'
+import { decode } from '../lib/encoding/codec.ts'
 
 /**
  * Checks only the message's kind, so that a later version can add fields.

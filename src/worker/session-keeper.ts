@@ -2,12 +2,12 @@
 // when a session ends.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
-import { realClock } from '../lib/awake-clock.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
-import { type Dialer, isUnreachable } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { type Dialer, isUnreachable } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
+import { realClock } from '../lib/time/awake-clock.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import { cloneError } from './clone-checks.ts'
 import { DIAL_TIMEOUT_MS, dialManager, type ManagerRoute } from './dial-manager.ts'
 import type { ManagerPicker } from './manager-picker.ts'

@@ -12,11 +12,11 @@ import {
   type WorkerMessage,
 } from '../api/dispatcher.ts'
 import { expanded } from '../api/record-rows.ts'
-import { realClock } from '../lib/awake-clock.ts'
-import type { Clock, Timer } from '../lib/clock.ts'
-import { encode } from '../lib/codec.ts'
-import type { CloseInfo, Connection } from '../lib/connection.ts'
+import { encode } from '../lib/encoding/codec.ts'
 import { errorMessage } from '../lib/errors.ts'
+import type { CloseInfo, Connection } from '../lib/net/connection.ts'
+import { realClock } from '../lib/time/awake-clock.ts'
+import type { Clock, Timer } from '../lib/time/clock.ts'
 import type { LeaderContact } from './leader-contact.ts'
 import { readFrame } from './read-frame.ts'
 

@@ -2,11 +2,11 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
-import { backoffMs } from '../lib/backoff.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
-import type { Connection, Dialer } from '../lib/connection.ts'
+import { backoffMs } from '../lib/async/backoff.ts'
 import { CodedError } from '../lib/errors.ts'
+import type { Connection, Dialer } from '../lib/net/connection.ts'
 import type { Random } from '../lib/random.ts'
+import { type Clock, sleep } from '../lib/time/clock.ts'
 import { dialManager, type ManagerRoute } from './dial-manager.ts'
 import { readFrame } from './read-frame.ts'
 

@@ -5,7 +5,7 @@ import { LIMITS } from '../api/limits.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import { isTerminal, type TaskState } from '../api/spec.ts'
-import { SecretMask } from '../lib/secret-mask.ts'
+import { SecretMask } from '../lib/text/secret-mask.ts'
 import type { ObservedContainer, ResolvedTask } from './executor.ts'
 
 /** The engine keeps this much of a check's output, and may cut it inside a secret. */

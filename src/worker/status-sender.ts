@@ -2,7 +2,7 @@
 // a batch that was not acknowledged.
 
 import type { TaskStatus } from '../api/objects.ts'
-import type { Clock, Timer } from '../lib/clock.ts'
+import type { Clock, Timer } from '../lib/time/clock.ts'
 import { type StatusMessage, StatusOutbox } from './status-outbox.ts'
 
 const ACK_TIMEOUT_MS = 5_000

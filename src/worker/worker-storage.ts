@@ -4,7 +4,7 @@
 import type { Assigned, AssignedKey, ManagerAddress } from '../api/dispatcher.ts'
 import type { TaskStatus } from '../api/objects.ts'
 import type { NodeDescription } from '../api/spec.ts'
-import { decode, encode } from '../lib/codec.ts'
+import { decode, encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 
 export interface KnownStatus {

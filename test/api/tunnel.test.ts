@@ -7,7 +7,7 @@ import t from 'tap'
 import type { StreamFrame } from '../../src/api/dispatcher.ts'
 import { decodeFrame, encodeFrame } from '../../src/api/stream-frame.ts'
 import { TUNNEL_CREDIT_BYTES, Tunnel } from '../../src/api/tunnel.ts'
-import { decode, encode } from '../../src/lib/codec.ts'
+import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 
 /** Two tunnels; frames arrive a moment after they were sent. */

@@ -23,9 +23,9 @@ import {
   swarmSpecDecoder,
 } from '../../src/api/validation/object-decoders.ts'
 import { serviceSpecDecoder } from '../../src/api/validation/service-decoder.ts'
-import { decode, encode } from '../../src/lib/codec.ts'
+import { decode, encode } from '../../src/lib/encoding/codec.ts'
+import { writeExactJson } from '../../src/lib/encoding/exact-json.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { writeExactJson } from '../../src/lib/exact-json.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../src/manager/specs/service-spec.ts'
 import { validateSwarmSpec } from '../../src/manager/specs/swarm-spec.ts'
 

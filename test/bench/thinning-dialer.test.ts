@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { thinned } from '../../bench/thinning-dialer.ts'
-import { decode, encode } from '../../src/lib/codec.ts'
+import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { encodeAssignments, itemOf } from '../../src/manager/dispatcher/assignments-frame.ts'
 
 t.test('only the rows after the first are dropped, whatever values stand between them', async (t) => {

@@ -14,8 +14,8 @@ import t, { type Test } from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
 import { askRegistry } from '../../src/cli/docker/ask-registry.ts'
 import type { RegistryAccess } from '../../src/cli/docker/registry-reader.ts'
-import { type Clock, SystemClock } from '../../src/lib/clock.ts'
-import { createKey, createLeafCertificate, createRootCertificate, publicKeyOf } from '../../src/lib/x509.ts'
+import { createKey, createLeafCertificate, createRootCertificate, publicKeyOf } from '../../src/lib/crypto/x509.ts'
+import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 import { deployerApi } from '../support/deployer-api.ts'
 
 const AMD = { architecture: 'amd64', os: 'linux' }

@@ -1,6 +1,6 @@
 // Compares the requests of docker and swarmctl for one stack file, and lists the intended differences.
 
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
 import { withoutCheckout } from './compose-cases.ts'
 import type { Recorded } from './compose-recorder.ts'
 

@@ -3,7 +3,7 @@
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
 
 export interface Recorded {
   /** "POST /services/create" */

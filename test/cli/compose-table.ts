@@ -2,7 +2,7 @@
 
 import { fileShape } from '../../src/cli/compose/compose-keys.ts'
 import type { MapShape, Row, Shape, Use } from '../../src/cli/compose/shape.ts'
-import { groupBy } from '../../src/lib/group-by.ts'
+import { groupBy } from '../../src/lib/collections/group-by.ts'
 import { code, type DocTables, table } from '../support/doc-tables.ts'
 
 const WORDS: Readonly<Record<Use, string>> = {

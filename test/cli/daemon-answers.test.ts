@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { ApiClient } from '../../src/cli/docker/client.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'answers-'))
 const host = `unix://${join(folder, 'sock')}`

@@ -18,7 +18,7 @@ import { contextFile, MANAGERS_KEY } from '../../src/cli/docker/context-store.ts
 import { dial } from '../../src/cli/docker/dial.ts'
 import { readDockerConfig } from '../../src/cli/docker/docker-config.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
-import { type Clock, SystemClock } from '../../src/lib/clock.ts'
+import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 
 type Behaviour = 'answers' | 'silent' | 'worker' | 'leaderless' | 'refuses' | 'drops all but pings' | 'cuts streams'
 

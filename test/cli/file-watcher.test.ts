@@ -5,7 +5,7 @@ import { realpathSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
 import t, { type Test } from 'tap'
 import { FileWatcher } from '../../src/cli/commands/stack/watch/file-watcher.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 
 function watching(t: Test, files: Parameters<Test['testdir']>[0], maxFiles = 100_000) {
   const folder = realpathSync(t.testdir(files))

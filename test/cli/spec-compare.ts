@@ -5,7 +5,7 @@ import { layoutJson } from '../../src/cli/output/format/json.ts'
 import { encode } from '../../src/cli/output/shapes/shape.ts'
 import { serviceSpecShape } from '../../src/cli/output/shapes/swarm.ts'
 import { portKey } from '../../src/cli/ports.ts'
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
 
 const byText = (a: unknown, b: unknown) => compareText(JSON.stringify(a), JSON.stringify(b))
 const sorted = <T>(list: readonly T[] | null | undefined) => (list ? [...list].sort(byText) : list)

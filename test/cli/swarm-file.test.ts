@@ -14,7 +14,7 @@ import {
   writeSwarmFile,
 } from '../../src/cli/commands/swarm/import/swarm-file.ts'
 import { CliError } from '../../src/cli/line/cli-error.ts'
-import { parseExactJson } from '../../src/lib/exact-json.ts'
+import { parseExactJson } from '../../src/lib/encoding/exact-json.ts'
 import { quickOrFull } from '../support/soak.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'swarm-file-'))

@@ -21,7 +21,7 @@ import {
   parseCpus,
   parseDuration,
 } from '../../src/lib/go-text/units.ts'
-import { suggestions } from '../../src/lib/suggest.ts'
+import { suggestions } from '../../src/lib/text/suggest.ts'
 
 const DIGEST = `sha256:${'a'.repeat(64)}`
 

@@ -10,7 +10,7 @@ import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { groups, topCommands } from '../../src/cli/registry.ts'
 import { run } from '../../src/cli/run.ts'
-import type { Timer } from '../../src/lib/clock.ts'
+import type { Timer } from '../../src/lib/time/clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 const MINUTE_MS = 60_000

@@ -11,7 +11,7 @@ import { archiveOf, readBatch } from '../../src/cli/commands/stack/watch/sync-ba
 import { SyncJournal } from '../../src/cli/commands/stack/watch/sync-journal.ts'
 import { looksInto, reactionsTo } from '../../src/cli/commands/stack/watch/watch-rule.ts'
 import { loadCompose } from '../../src/cli/compose/load.ts'
-import { readTar } from '../../src/lib/read-tar.ts'
+import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 const web = (rules: string, more = 'build: .'): string =>

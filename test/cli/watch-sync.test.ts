@@ -10,7 +10,7 @@ import type { StartedTask } from '../../src/cli/commands/stack/watch/stack-tasks
 import { WatchOutput } from '../../src/cli/commands/stack/watch/watch-output.ts'
 import type { Copy } from '../../src/cli/commands/stack/watch/watch-rule.ts'
 import type { ApiClient } from '../../src/cli/docker/client.ts'
-import { Scope } from '../../src/lib/scope.ts'
+import { Scope } from '../../src/lib/async/scope.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 function setUp(t: Test) {

@@ -1,7 +1,7 @@
 // The audit log says what a user, a stack or a service has become, and what a refusal was about.
 
 import t from 'tap'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { adminProposer } from '../../src/manager/rbac/guarded-proposer.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { aService } from '../support/objects.ts'

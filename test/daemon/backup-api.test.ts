@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { readBackup } from '../../src/api/backup/backup-archive.ts'
 import { run } from '../../src/cli/run.ts'
-import { newAgeKey, openAgeFile } from '../../src/lib/age-file.ts'
+import { newAgeKey, openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 

@@ -4,7 +4,7 @@
 import t from 'tap'
 import { settingsIn } from '../../src/api/settings/table.ts'
 import type { Labels } from '../../src/api/spec.ts'
-import { newAgeKey } from '../../src/lib/age-file.ts'
+import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'

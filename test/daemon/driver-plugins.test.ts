@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Engine } from '../../src/daemon/engine/engine.ts'
 import { DriverPlugins } from '../../src/daemon/plugins/driver-plugins.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { nodeDescription } from '../../src/worker/docker/describe-engine.ts'
 
 const clock = new SystemClock()

@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join, relative } from 'node:path'
 import t, { type Test } from 'tap'
 import { EarlierState } from '../../src/daemon/earlier-state.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 
 type Files = Readonly<Record<string, string>>
 

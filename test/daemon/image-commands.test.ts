@@ -9,8 +9,8 @@ import t from 'tap'
 import type { ImageCommand } from '../../src/api/images/commands.ts'
 import { Engine } from '../../src/daemon/engine/engine.ts'
 import { imageCommands } from '../../src/daemon/image-commands.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
-import { tarOf } from '../../src/lib/write-tar.ts'
+import { tarOf } from '../../src/lib/encoding/write-tar.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const files = Array.from({ length: 200 }, (_, at) => ({ name: `file-${at}`, data: Buffer.alloc(2_000) }))
 /** Without its end, so that only the abort ends a command. */

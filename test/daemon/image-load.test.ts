@@ -7,7 +7,7 @@ import { Readable } from 'node:stream'
 import t from 'tap'
 import { loadImage, NOT_LOADED } from '../../src/daemon/api/engine/image-store.ts'
 import { Engine } from '../../src/daemon/engine/engine.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const server = createServer((request, response) => {
   if (request.method !== 'POST') return void response.end()

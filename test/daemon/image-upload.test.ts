@@ -13,8 +13,8 @@ import { readSavedImage, uploadArchive } from '../../src/cli/images/upload-archi
 import { planBareArchive, rewriteArchive } from '../../src/daemon/api/cluster/image-archive.ts'
 import { imageContents } from '../../src/daemon/api/cluster/image-contents.ts'
 import { checkedArchive, type UploadRules } from '../../src/daemon/api/cluster/image-upload.ts'
-import { readTar } from '../../src/lib/read-tar.ts'
-import { type TarFile, tarOf } from '../../src/lib/write-tar.ts'
+import { readTar } from '../../src/lib/encoding/read-tar.ts'
+import { type TarFile, tarOf } from '../../src/lib/encoding/write-tar.ts'
 import { indexedArchive } from '../support/image-archives.ts'
 
 const digestOf = (data: Uint8Array): string => `sha256:${createHash('sha256').update(data).digest('hex')}`

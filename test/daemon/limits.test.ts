@@ -3,7 +3,7 @@
 import t from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { ContainerSpec, Labels, ServiceSpec } from '../../src/api/spec.ts'
-import { parseExactJson, writeExactJson } from '../../src/lib/exact-json.ts'
+import { parseExactJson, writeExactJson } from '../../src/lib/encoding/exact-json.ts'
 import { ask } from '../support/api-client.ts'
 import { serveApi } from '../support/served-api.ts'
 

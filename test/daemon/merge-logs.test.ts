@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { type Log, type MergeOptions, mergeLogs, type TimedLine } from '../../src/daemon/api/cluster/merge-logs.ts'
-import { sleep } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 const line = (timeUs: number, text = String(timeUs)): TimedLine => ({ timeUs, bytes: Buffer.from(`${text}\n`) })

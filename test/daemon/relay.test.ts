@@ -4,10 +4,10 @@ import { EventEmitter, once } from 'node:events'
 import t, { type Test } from 'tap'
 import { ControlPort } from '../../src/daemon/control-port.ts'
 import { serveRelays } from '../../src/daemon/relay-route.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
-import { type CloseInfo, type Connection, isUnreachable } from '../../src/lib/connection.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { type Refusal, WsDialer } from '../../src/lib/ws-connection.ts'
+import { type CloseInfo, type Connection, isUnreachable } from '../../src/lib/net/connection.ts'
+import { type Refusal, WsDialer } from '../../src/lib/net/ws-connection.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
 const TIMEOUT_MS = 60_000

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Engine } from '../../src/daemon/engine/engine.ts'
 import { SecretPlugins } from '../../src/daemon/plugins/secret-plugins.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { standInEngine } from '../support/api-client.ts'
 

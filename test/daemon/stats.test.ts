@@ -5,9 +5,9 @@ import type { UsageJson } from '../../src/api/observe/usage.ts'
 import type { UsageReport } from '../../src/api/observe/usage-report.ts'
 import { ADMIN, type Rights } from '../../src/api/rbac/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
-import { sleep } from '../../src/lib/clock.ts'
-import { encode } from '../../src/lib/codec.ts'
+import { encode } from '../../src/lib/encoding/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import {
   ASKING_MS,

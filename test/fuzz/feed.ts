@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { shortMessage } from '../../src/lib/short-message.ts'
+import { shortMessage } from '../../src/lib/text/short-message.ts'
 import { makeInput } from './inputs.ts'
 import { PARSERS } from './parsers.ts'
 

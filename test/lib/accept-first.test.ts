@@ -3,9 +3,9 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect } from 'node:net'
 import t from 'tap'
-import { noteAcceptedConnection } from '../../src/lib/accept-first.ts'
-import { SystemClock, sleep } from '../../src/lib/clock.ts'
-import { createTlsServer } from '../../src/lib/tls.ts'
+import { createTlsServer } from '../../src/lib/net/tls.ts'
+import { noteAcceptedConnection } from '../../src/lib/process/accept-first.ts'
+import { SystemClock, sleep } from '../../src/lib/time/clock.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
 const CONNECTIONS = 100

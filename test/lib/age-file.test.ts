@@ -1,7 +1,7 @@
 import { generateX25519Identity, identityToRecipient } from 'age-encryption'
 import t from 'tap'
-import { openAgeFile, sealInSlices, sealWithPassphrase, toAgeText } from '../../src/lib/age-file.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { openAgeFile, sealInSlices, sealWithPassphrase, toAgeText } from '../../src/lib/crypto/age-file.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const plain = Buffer.from('{"secrets": ["grün"]}')
 

@@ -1,6 +1,6 @@
 import { generateX25519Identity, identityToRecipient } from 'age-encryption'
 import t from 'tap'
-import { isAgeRecipient } from '../../src/lib/age-recipient.ts'
+import { isAgeRecipient } from '../../src/lib/crypto/age-recipient.ts'
 
 t.test('a public key has a checksum, so typing errors are detected', async (t) => {
   const recipient = await identityToRecipient(await generateX25519Identity())

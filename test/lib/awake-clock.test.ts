@@ -1,8 +1,8 @@
 // A clock that leaves out the stalls of its process.
 
 import t from 'tap'
-import { AwakeClock, LOOKS, realClock } from '../../src/lib/awake-clock.ts'
-import { untilMultipleMs } from '../../src/lib/clock.ts'
+import { AwakeClock, LOOKS, realClock } from '../../src/lib/time/awake-clock.ts'
+import { untilMultipleMs } from '../../src/lib/time/clock.ts'
 import { StallingClock } from '../sim/stalling-clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 

@@ -1,7 +1,7 @@
 // Delays that grow with each failure.
 
 import t from 'tap'
-import { backoffMs, jitteredMs } from '../../src/lib/backoff.ts'
+import { backoffMs, jitteredMs } from '../../src/lib/async/backoff.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 
 t.test('a delay grows up to its limit, and stays there after any number of retries', async (t) => {

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { type Cidr, formatCidr, overlaps, parseCidr } from '../../src/lib/cidr.ts'
-import { CidrTree } from '../../src/lib/cidr-tree.ts'
+import { type Cidr, formatCidr, overlaps, parseCidr } from '../../src/lib/ip/cidr.ts'
+import { CidrTree } from '../../src/lib/ip/cidr-tree.ts'
 
 function subnets(space: string, width: number): fc.Arbitrary<Cidr> {
   return fc

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import t from 'tap'
-import { duplexPair } from '../../src/lib/duplex-pair.ts'
+import { duplexPair } from '../../src/lib/net/duplex-pair.ts'
 
 async function read(stream: Duplex): Promise<Buffer> {
   const chunks: Buffer[] = []

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import t from 'tap'
-import { jsonItems } from '../../src/lib/json-items.ts'
+import { jsonItems } from '../../src/lib/encoding/json-items.ts'
 
 const ITEMS = [{ a: '}]"\\', b: [{ c: 'ü' }] }, {}, { d: '\\"{' }]
 

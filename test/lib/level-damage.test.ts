@@ -1,10 +1,10 @@
 import { appendFile, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
-import { crc32c } from '../../src/lib/crc32c.ts'
-import { salvageLevelDirectory } from '../../src/lib/level-damage.ts'
-import { LevelFile, levelPaths } from '../../src/lib/level-file.ts'
-import { setAside } from '../../src/lib/set-aside.ts'
+import { crc32c } from '../../src/lib/encoding/crc32c.ts'
+import { setAside } from '../../src/lib/files/set-aside.ts'
+import { salvageLevelDirectory } from '../../src/lib/leveldb/level-damage.ts'
+import { LevelFile, levelPaths } from '../../src/lib/leveldb/level-file.ts'
 import { damageFile, filesBelow } from '../support/file-damage.ts'
 
 const DAMAGED = { code: 'LEVEL_DAMAGED' }

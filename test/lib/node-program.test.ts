@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 
-const module = new URL('../../src/lib/node-program.js', import.meta.url).href
+const module = new URL('../../src/lib/process/node-program.js', import.meta.url).href
 
 t.test('a program whose Node.js was removed can still start others', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'node-'))

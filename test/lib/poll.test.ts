@@ -1,8 +1,8 @@
 // Waiting by repeated looks.
 
 import t from 'tap'
-import type { Clock } from '../../src/lib/clock.ts'
-import { poll } from '../../src/lib/poll.ts'
+import { poll } from '../../src/lib/async/poll.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 
 /** A clock that jumps to each timer. */
 function jumpingClock(): Clock {

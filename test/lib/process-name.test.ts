@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import t from 'tap'
-import { nameThisProcess, programName } from '../../src/lib/process-name.ts'
+import { nameThisProcess, programName } from '../../src/lib/process/process-name.ts'
 
 t.test('a process gets its name, and keeps its command line', async (t) => {
   const before = readFileSync('/proc/self/cmdline', 'utf8')

@@ -1,8 +1,8 @@
 // Many small jobs share the event loop with other work.
 
 import t from 'tap'
-import type { Clock } from '../../src/lib/clock.ts'
-import { SlicedQueue } from '../../src/lib/slices.ts'
+import { SlicedQueue } from '../../src/lib/async/slices.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 t.test('jobs run once, in order, and a slice in each turn', async (t) => {

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
-import { tarOf, tarStream } from '../../src/lib/write-tar.ts'
+import { tarOf, tarStream } from '../../src/lib/encoding/write-tar.ts'
 
 const tar = (flags: string, input: Buffer): string => spawnSync('tar', [flags, '-'], { input }).stdout.toString()
 

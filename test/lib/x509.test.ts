@@ -7,16 +7,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import t from 'tap'
-import { integer, oid, readElements, readPem, sequence, time, writePem } from '../../src/lib/der.ts'
-import { SystemRandom } from '../../src/lib/random.ts'
-import { createKey, createRequest, createRootCertificate, publicKeyOf, readRequest } from '../../src/lib/x509.ts'
+import { integer, oid, readElements, readPem, sequence, time, writePem } from '../../src/lib/crypto/der.ts'
+import { createKey, createRequest, createRootCertificate, publicKeyOf, readRequest } from '../../src/lib/crypto/x509.ts'
 import {
   createNodeCertificate,
   createRootCa,
   nodeIdentity,
   readNodeCertificate,
   tlsInfo,
-} from '../../src/lib/x509-node.ts'
+} from '../../src/lib/net/x509-node.ts'
+import { SystemRandom } from '../../src/lib/random.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'x509-'))

@@ -4,7 +4,7 @@ import t from 'tap'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import { type Network, type Task, taskName } from '../../src/api/objects.ts'
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
-import { blockOf } from '../../src/lib/address-block.ts'
+import { blockOf } from '../../src/lib/ip/address-block.ts'
 import {
   addressCount,
   containsAddress,
@@ -13,8 +13,8 @@ import {
   overlaps,
   parseAddress,
   parseCidr,
-} from '../../src/lib/cidr.ts'
-import { CidrTree } from '../../src/lib/cidr-tree.ts'
+} from '../../src/lib/ip/cidr.ts'
+import { CidrTree } from '../../src/lib/ip/cidr-tree.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
 import { overlapProblems, reportedRoutes } from '../../src/manager/addresses/reported-routes.ts'
 import { addressHolder, requestedAddresses, unsuitableAddress } from '../../src/manager/addresses/static-addresses.ts'

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { holdsText } from '../../src/api/retirement.ts'
-import { formatTime } from '../../src/lib/clock.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { holdsAddresses } from '../../src/api/object-facts.ts'
-import { formatTime } from '../../src/lib/clock.ts'
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { MAX_INGRESS_NODE_NUMBER, nextNodeNumber } from '../../src/manager/addresses/node-number.ts'
 import { serviceStatus } from '../../src/manager/control/services/services.ts'
 import { encodeNode } from '../../src/manager/render/render.ts'

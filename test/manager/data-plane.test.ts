@@ -5,7 +5,7 @@ import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
 import type { PortConfig, TaskState } from '../../src/api/spec.ts'
-import { decode, encode } from '../../src/lib/codec.ts'
+import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { networkDetails } from '../../src/manager/control/networks/network-details.ts'
 import { listTasks } from '../../src/manager/control/services/tasks.ts'

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { formatTime } from '../../src/lib/clock.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { Overview } from '../../src/manager/control/overview.ts'
 import { specWarnings } from '../../src/manager/control/services/services.ts'
 import { whyService } from '../../src/manager/control/why/why-service.ts'

@@ -15,7 +15,7 @@ import {
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
 import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'
-import { formatCidr } from '../../src/lib/cidr.ts'
+import { formatCidr } from '../../src/lib/ip/cidr.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
 import { requireMovableRanges, withNodeRanges } from '../../src/manager/addresses/node-range-choice.ts'
 import { overlapProblems } from '../../src/manager/addresses/reported-routes.ts'

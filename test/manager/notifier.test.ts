@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
-import { atOnce } from '../../src/lib/slices.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
 import { muteChannel, removeChannel } from '../../src/manager/control/cluster/channels.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'

@@ -2,7 +2,7 @@
 
 import t, { type Test } from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { formatTime } from '../../src/lib/clock.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { listed, listsDuring, problemsOf, requireKnownCommands } from './support/problem-watch.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'

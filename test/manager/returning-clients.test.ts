@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
-import { sleep } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { creationOf } from '../../src/manager/audit/audited-proposer.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'

@@ -1,7 +1,7 @@
 // A leader does not count its own stall against nodes and tasks.
 
 import t from 'tap'
-import { parseTime } from '../../src/lib/clock.ts'
+import { parseTime } from '../../src/lib/time/clock.ts'
 import { endOfWatch } from '../../src/manager/loop/waits.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 import { nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'

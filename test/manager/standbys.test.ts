@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { SESSION_CLOSE } from '../../src/api/dispatcher.ts'
-import type { Connection } from '../../src/lib/connection.ts'
+import type { Connection } from '../../src/lib/net/connection.ts'
 import { Standbys } from '../../src/manager/standbys.ts'
 import { aTask } from '../support/objects.ts'
 

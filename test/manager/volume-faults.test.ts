@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
-import { formatTime } from '../../src/lib/clock.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, completeMove, withMove } from '../../src/manager/volumes/moves.ts'

@@ -2,10 +2,10 @@
 
 import { X509Certificate } from 'node:crypto'
 import t, { type Test } from 'tap'
-import { formatTime } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { validityOf } from '../../src/lib/x509-node.ts'
+import { validityOf } from '../../src/lib/net/x509-node.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { newest } from '../../src/manager/tasks/slots.ts'

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import t, { type Test } from 'tap'
-import { type Clock, SystemClock } from '../../src/lib/clock.ts'
+import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 import { Launcher } from '../../src/overlay/kernel/launcher.ts'
 
 const PARENT = ['sh', '-c', 'echo $PPID']

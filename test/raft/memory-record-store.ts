@@ -1,7 +1,7 @@
 // Keeps Raft's records in memory, for tests. The simulator's faulty disk (test/sim/disk.ts) implements the same
 // interface.
 
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
 import type { RecordOperation, RecordStore } from '../../src/raft/record-store.ts'
 
 export class MemoryRecordStore implements RecordStore {

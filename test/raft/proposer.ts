@@ -1,8 +1,8 @@
 // A cluster of one member with LevelDB, for tests that run it in a separate process.
 
-import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { LevelRecordStore } from '../../src/raft/level-record-store.ts'
 import { RaftNode } from '../../src/raft/raft-node.ts'
 import { RaftStorage } from '../../src/raft/raft-storage.ts'

@@ -1,9 +1,9 @@
 // What RaftStorage expects of every RecordStore, as tests for all implementations.
 
 import type { Test } from 'tap'
-import { SystemClock } from '../../src/lib/clock.ts'
-import { encode } from '../../src/lib/codec.ts'
+import { encode } from '../../src/lib/encoding/codec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { type KeyRing, RecordCodec } from '../../src/raft/record-codec.ts'
 import type { RecordOperation, RecordStore } from '../../src/raft/record-store.ts'

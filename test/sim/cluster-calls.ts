@@ -1,10 +1,10 @@
 // Requests between simulated swarmds, with one question and one answer for each connection. Production uses HTTPS.
 
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
-import type { Clock } from '../../src/lib/clock.ts'
-import { decode, encode } from '../../src/lib/codec.ts'
-import type { Connection, Dialer } from '../../src/lib/connection.ts'
+import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { CodedError, errorCode, errorMessage } from '../../src/lib/errors.ts'
+import type { Connection, Dialer } from '../../src/lib/net/connection.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 
 export interface CallTarget {
   readonly target: ManagerAddress

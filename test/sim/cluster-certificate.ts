@@ -3,8 +3,8 @@
 
 import type { Cluster } from '../../src/api/objects.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
-import type { PeerIdentity } from '../../src/lib/connection.ts'
-import { tlsInfo } from '../../src/lib/x509-node.ts'
+import type { PeerIdentity } from '../../src/lib/net/connection.ts'
+import { tlsInfo } from '../../src/lib/net/x509-node.ts'
 import { rootDigest } from '../../src/manager/trust/join-token.ts'
 import { trustOf } from '../../src/manager/trust/trusted-roots.ts'
 import type { ClusterMessage } from '../../src/worker/agent.ts'

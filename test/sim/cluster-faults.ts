@@ -1,7 +1,7 @@
 // The faults of a simulated cluster: ending processes, machines, engines and containers, and disturbing the network.
 
-import type { Clock } from '../../src/lib/clock.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import { CALM_DISK } from './disk.ts'

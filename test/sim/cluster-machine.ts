@@ -3,11 +3,11 @@
 
 import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
-import type { Clock } from '../../src/lib/clock.ts'
-import type { Connection, DialOptions } from '../../src/lib/connection.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import type { Log } from '../../src/lib/log.ts'
+import type { Connection, DialOptions } from '../../src/lib/net/connection.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'

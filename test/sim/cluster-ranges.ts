@@ -12,7 +12,7 @@ import {
   nodeRangesOf,
 } from '../../src/api/node-ranges.ts'
 import { subnetsOf } from '../../src/api/object-facts.ts'
-import { formatCidr, overlaps, parseCidr } from '../../src/lib/cidr.ts'
+import { formatCidr, overlaps, parseCidr } from '../../src/lib/ip/cidr.ts'
 import { uniqueLocalPool } from '../../src/manager/addresses/subnets.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'

@@ -3,8 +3,8 @@
 
 import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
+import { createKey, createRequest } from '../../src/lib/crypto/x509.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
-import { createKey, createRequest } from '../../src/lib/x509.ts'
 import { restoredCluster } from '../../src/manager/membership/restored-cluster.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { issueCertificate } from './cluster-certificate.ts'

@@ -2,8 +2,8 @@
 // accepted, and counts its outcome.
 
 import type { Node, Volume } from '../../src/api/objects.ts'
-import { sleep } from '../../src/lib/clock.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { removeNode, updateNode } from '../../src/manager/control/cluster/nodes.ts'
 import { updateService } from '../../src/manager/control/services/services.ts'
 import { checkVolumes } from '../../src/manager/control/volumes/volume-check.ts'

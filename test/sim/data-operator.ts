@@ -2,9 +2,9 @@
 
 import type { Node, Service } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { Operation, OperatorContext } from './cluster-operator.ts'

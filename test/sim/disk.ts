@@ -1,10 +1,10 @@
 // The simulator's disk: a crash may lose writes that were not synced. It outlives the processes that use it; each process has its own
 // handle, which stops working after its crash.
 
-import type { Clock } from '../../src/lib/clock.ts'
-import { compareText } from '../../src/lib/compare-text.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import { stateLost } from '../../src/raft/damage.ts'
 import type { RecordOperation, RecordStore } from '../../src/raft/record-store.ts'
 import { applyOperations } from '../raft/memory-record-store.ts'

@@ -1,7 +1,7 @@
 // The simulator's network: production's Dialer and Connection on virtual time. A stream may be late, stall or break, but its data arrives
 // unchanged and in order, as with TLS over TCP. So lost packets appear as lost connections.
 
-import { type Clock, sleep, type Timer } from '../../src/lib/clock.ts'
+import { CodedError } from '../../src/lib/errors.ts'
 import {
   type CloseInfo,
   type Connection,
@@ -11,9 +11,9 @@ import {
   isUnreachable,
   type PeerIdentity,
   RELAY_PATH,
-} from '../../src/lib/connection.ts'
-import { CodedError } from '../../src/lib/errors.ts'
+} from '../../src/lib/net/connection.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import { type Clock, sleep, type Timer } from '../../src/lib/time/clock.ts'
 
 export interface NetworkFaults {
   /** one-way delay of a message, uniform in [min, max] */
@@ -36,7 +36,7 @@ export const CALM: NetworkFaults = {
   bytesPerMs: 100_000,
 }
 
-/** as in src/lib/ws-connection.ts */
+/** as in src/lib/net/ws-connection.ts */
 const MAX_BUFFERED_BYTES = 64 * 1024 * 1024
 
 /** For a relay, returns the address to which the connection is passed on. */

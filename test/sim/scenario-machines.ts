@@ -1,7 +1,7 @@
 // Scenarios with a machine that is half broken: its engine is away, or it exists twice.
 
 import type { Node } from '../../src/api/objects.ts'
-import { atOnce } from '../../src/lib/slices.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import type { Run } from './cluster-client.ts'
 import type { SimMachine } from './cluster-machine.ts'

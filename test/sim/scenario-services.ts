@@ -3,7 +3,7 @@
 import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
 import type { Node } from '../../src/api/objects.ts'
-import { atOnce } from '../../src/lib/slices.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
 import { createNetwork } from '../../src/manager/control/networks/networks.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { registryChange } from './cluster-disruptions.ts'

@@ -4,9 +4,9 @@
 import type { DataPlaneReport } from '../../src/api/data-plane.ts'
 import type { ProbeAnswer } from '../../src/api/network-check.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
-import { type Clock, sleep } from '../../src/lib/clock.ts'
+import { untilAborted } from '../../src/lib/async/scope.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { untilAborted } from '../../src/lib/scope.ts'
+import { type Clock, sleep } from '../../src/lib/time/clock.ts'
 import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../src/overlay/control/client.ts'
 import { type DesiredChange, type DesiredState, DesiredStore } from '../../src/overlay/records/desired-state.ts'
 

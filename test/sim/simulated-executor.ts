@@ -5,7 +5,7 @@ import type { NextImage } from '../../src/api/images/next-image.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
-import type { Clock } from '../../src/lib/clock.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import {
   type ContainerWatcher,
   type Executor,

@@ -2,7 +2,7 @@
 
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerAttachmentsOptions } from '../../src/daemon/container-attachments.ts'
-import { untilAborted } from '../../src/lib/scope.ts'
+import { untilAborted } from '../../src/lib/async/scope.ts'
 
 export interface Guest {
   readonly id: string

@@ -3,7 +3,7 @@
 
 import { type HookPhase, taskHooks } from '../../src/api/hooks/task-hooks.ts'
 import type { Task } from '../../src/api/objects.ts'
-import { type Clock, sleep } from '../../src/lib/clock.ts'
+import { type Clock, sleep } from '../../src/lib/time/clock.ts'
 import { stepAborted, taskFailed } from '../../src/worker/executor.ts'
 import { type HookEnd, hookError } from '../../src/worker/hook-error.ts'
 

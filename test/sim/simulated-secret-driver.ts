@@ -1,8 +1,8 @@
 // The secret driver of a simulated manager. It takes some time and is sometimes unreachable.
 
-import { type Clock, sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import { type Clock, sleep } from '../../src/lib/time/clock.ts'
 import type { SecretDrivers } from '../../src/manager/dispatcher/secret-request.ts'
 
 const SLOWEST_MS = 3_000

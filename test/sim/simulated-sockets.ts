@@ -2,12 +2,12 @@
 // everything after the ticket while both nodes still reach the leader.
 
 import { Duplex } from 'node:stream'
-import { type Clock, sleep } from '../../src/lib/clock.ts'
-import type { Connection, PeerIdentity } from '../../src/lib/connection.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import type { PeerSockets } from '../../src/lib/peer-sockets.ts'
+import type { Connection, PeerIdentity } from '../../src/lib/net/connection.ts'
+import type { PeerSockets } from '../../src/lib/net/peer-sockets.ts'
+import { timedOut } from '../../src/lib/net/tls.ts'
 import type { Random } from '../../src/lib/random.ts'
-import { timedOut } from '../../src/lib/tls.ts'
+import { type Clock, sleep } from '../../src/lib/time/clock.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import type { SimulatedNetwork } from './network.ts'
 

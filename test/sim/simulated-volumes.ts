@@ -19,9 +19,9 @@ import {
   reusableGenerations,
 } from '../../src/api/volumes/lineage.ts'
 import { type RequiredVolume, stampsMatch } from '../../src/api/volumes/record.ts'
-import { type Clock, formatTime, sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { Random } from '../../src/lib/random.ts'
+import { type Clock, formatTime, sleep } from '../../src/lib/time/clock.ts'
 import {
   lineageAfter,
   type NodeVolumes,

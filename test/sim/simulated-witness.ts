@@ -1,10 +1,10 @@
 // The witness of a simulated machine: the real one, looking at the simulated engine.
 
 import type { WitnessOrder } from '../../src/api/witness.ts'
-import { AwakeClock } from '../../src/lib/awake-clock.ts'
-import type { Clock } from '../../src/lib/clock.ts'
-import type { Dialer } from '../../src/lib/connection.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import type { Dialer } from '../../src/lib/net/connection.ts'
+import { AwakeClock } from '../../src/lib/time/awake-clock.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import { WITNESS_ANSWER_MS } from '../../src/overlay/control/control-protocol.ts'
 import { type WatchedMachine, Witness } from '../../src/overlay/witness/witness.ts'
 import type { WitnessHost } from '../../src/worker/departure.ts'

@@ -1,7 +1,7 @@
 // The clock of a machine that can stand still, as a virtual machine does for a snapshot. Time goes on meanwhile, and the timers that were
 // due fire when the machine continues.
 
-import type { Clock, Timer } from '../../src/lib/clock.ts'
+import type { Clock, Timer } from '../../src/lib/time/clock.ts'
 
 export class StallingClock implements Clock {
   readonly #clock: Clock

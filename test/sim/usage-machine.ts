@@ -2,9 +2,9 @@
 
 import type { Task } from '../../src/api/objects.ts'
 import type { UsageValues } from '../../src/api/observe/usage.ts'
-import type { Clock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import type { Gauge } from '../../src/worker/usage/meter.ts'

@@ -2,7 +2,7 @@
 // everything that it has started (promises, microtasks, next ticks) completes before the next one fires. So a seed repeats its run
 // exactly, whatever the machine does.
 
-import type { Clock, Timer } from '../../src/lib/clock.ts'
+import type { Clock, Timer } from '../../src/lib/time/clock.ts'
 
 interface Pending {
   readonly atMs: number

@@ -11,7 +11,7 @@ import { fromConda, fromDebian } from '../../lab/image-sources.ts'
 import { run } from '../../lab/run.ts'
 import { settingsFromJson } from '../../src/api/channel-json.ts'
 import { httpSender } from '../../src/daemon/notify/http-sender.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 import { channelRequest } from '../../src/manager/notify/channel-request.ts'
 import type { DescribedAlert, Message } from '../../src/manager/notify/message.ts'
@@ -116,7 +116,7 @@ t.test('a receiver with TLS needs a certificate that swarmd trusts', async (t) =
   t.teardown(() => server.close())
   const script = `
     const { httpSender } = await import('${new URL('../../src/daemon/notify/http-sender.js', import.meta.url).href}')
-    const { SystemClock } = await import('${new URL('../../src/lib/clock.js', import.meta.url).href}')
+    const { SystemClock } = await import('${new URL('../../src/lib/time/clock.js', import.meta.url).href}')
     const request = { method: 'GET', url: 'https://127.0.0.1:8443/', headers: {}, body: '' }
     const { kind, error = kind } = await httpSender(new SystemClock())(request, new AbortController().signal)
     console.log(error)`

@@ -8,7 +8,7 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { readState } from '../../lab/state.ts'
-import { checked } from '../../src/lib/checksum.ts'
+import { checked } from '../../src/lib/encoding/checksum.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { releasedBuild } from '../support/released-build.ts'
 

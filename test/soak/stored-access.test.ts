@@ -9,7 +9,7 @@ import { Lab } from '../../lab/lab.ts'
 import { swarmctlProgram } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { readTar } from '../../src/lib/read-tar.ts'
+import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 
 const DEADLINE_MS = 120_000

@@ -1,15 +1,15 @@
 // An external CA like CFSSL: HTTPS with client certificates of the cluster, POST /sign, and a signing root.
 
 import { createServer, type Server } from 'node:https'
-import { SystemRandom } from '../../src/lib/random.ts'
 import {
   createCrossCertificate,
   createKey,
   createLeafCertificate,
   publicKeyOf,
   readRequest,
-} from '../../src/lib/x509.ts'
-import { createRootCa, nodeIdentity } from '../../src/lib/x509-node.ts'
+} from '../../src/lib/crypto/x509.ts'
+import { createRootCa, nodeIdentity } from '../../src/lib/net/x509-node.ts'
+import { SystemRandom } from '../../src/lib/random.ts'
 
 const random = new SystemRandom()
 

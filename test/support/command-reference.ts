@@ -6,7 +6,7 @@ import { usageLine } from '../../src/cli/help.ts'
 import type { Flag } from '../../src/cli/line/flag.ts'
 import { globalFlags } from '../../src/cli/line/global-flags.ts'
 import { groups, topCommands } from '../../src/cli/registry.ts'
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
 
 /** A group, or a command that is in none. */
 interface Section {

@@ -1,9 +1,9 @@
 // Creates a cluster's root and nodes' credentials for tests with real TLS.
 
+import { createKey, publicKeyOf } from '../../src/lib/crypto/x509.ts'
+import type { TlsCredentials } from '../../src/lib/net/tls.ts'
+import { createNodeCertificate, createRootCa } from '../../src/lib/net/x509-node.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
-import type { TlsCredentials } from '../../src/lib/tls.ts'
-import { createKey, publicKeyOf } from '../../src/lib/x509.ts'
-import { createNodeCertificate, createRootCa } from '../../src/lib/x509-node.ts'
 
 const random = new SystemRandom()
 

@@ -1,7 +1,7 @@
 // Small image archives, as an engine with containerd's store exports them: an index with one manifest for each architecture.
 
 import { createHash } from 'node:crypto'
-import { type TarFile, tarOf } from '../../src/lib/write-tar.ts'
+import { type TarFile, tarOf } from '../../src/lib/encoding/write-tar.ts'
 
 export interface MadeVariant {
   readonly architecture: string

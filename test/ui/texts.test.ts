@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import fc from 'fast-check'
 import t from 'tap'
-import { shellText } from '../../src/lib/shell-text.ts'
+import { shellText } from '../../src/lib/text/shell-text.ts'
 import { linkTo, placeOf } from '../../src/ui/model/place.ts'
 import { summaryOf } from '../../src/ui/model/release-text.ts'
 import { bytesText, coresText, fieldText, jobText, sentenceText, spanText } from '../../src/ui/model/texts.ts'

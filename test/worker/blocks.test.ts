@@ -2,7 +2,7 @@
 
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
-import { duplexPair } from '../../src/lib/duplex-pair.ts'
+import { duplexPair } from '../../src/lib/net/duplex-pair.ts'
 import { Frames, frameOf } from '../../src/worker/volumes/blocks/frames.ts'
 import { Comparison, fileFrame, parseFile, parseRun } from '../../src/worker/volumes/blocks/patch.ts'
 import { PauseReaders } from '../../src/worker/volumes/pause-readers.ts'

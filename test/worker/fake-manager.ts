@@ -11,8 +11,8 @@ import {
   type WorkerMessage,
 } from '../../src/api/dispatcher.ts'
 import type { TaskStatus } from '../../src/api/objects.ts'
-import { decode, encode } from '../../src/lib/codec.ts'
-import type { CloseInfo, Connection } from '../../src/lib/connection.ts'
+import { decode, encode } from '../../src/lib/encoding/codec.ts'
+import type { CloseInfo, Connection } from '../../src/lib/net/connection.ts'
 import { Standbys } from '../../src/manager/standbys.ts'
 import type { SimulatedNetwork } from '../sim/network.ts'
 

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import type { NextImage } from '../../src/api/images/next-image.ts'
+import { Scope } from '../../src/lib/async/scope.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { Scope } from '../../src/lib/scope.ts'
 import { type MissingImage, stepAborted } from '../../src/worker/executor.ts'
 import { ImagePrefetcher } from '../../src/worker/image-prefetcher.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'

@@ -1,7 +1,7 @@
 // Keeps the worker's state in memory, for tests and the simulator, with the same records as on disk. To simulate a restart, pass the same
 // storage to the next agent.
 
-import { compareText } from '../../src/lib/compare-text.ts'
+import { compareText } from '../../src/lib/text/compare-text.ts'
 import {
   fromRecords,
   toRecords,

@@ -3,7 +3,7 @@
 import { appendFileSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { RollingLog } from '../../src/worker/proxy/rolling-log.ts'
 
 function start(t: Test) {

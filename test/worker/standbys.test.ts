@@ -3,7 +3,7 @@
 import t from 'tap'
 import { type Assigned, DISPATCHER_PROTOCOL_VERSION, STANDBY_CALL } from '../../src/api/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
-import { encode } from '../../src/lib/codec.ts'
+import { encode } from '../../src/lib/encoding/codec.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
 

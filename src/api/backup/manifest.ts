@@ -1,7 +1,7 @@
 // The manifest is the first file of a backup. It lists the contents, for people and for later versions of swarmd.
 
-import { parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { isKnownFormat, NEWEST_FORMAT } from '../kinds/kinds.ts'
 
 export interface BackupPart {

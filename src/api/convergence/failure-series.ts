@@ -1,6 +1,6 @@
 // Counts how often the tasks of a slot have failed in a row. A series outlasts updates, drains and lost nodes: only a task that runs ends it.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { specsEqual } from '../spec-equality.ts'
 import { followsLostNode, isMisplaced } from './older-texts.ts'
 import { hasExited, type SlotTask, startMs } from './slot-task.ts'

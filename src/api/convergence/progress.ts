@@ -2,7 +2,7 @@
 // place of one replica: if its task ends, a new task takes the same slot. A tracker remembers the line number of each
 // slot between readings, and does no input or output.
 
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import type { ServiceJson, TaskJson } from '../docker-json.ts'
 import { slotCondition } from './slot-condition.ts'
 import { errorOf, hasEnded, isLive, isThere, newestFirst, type Slot } from './slot-state.ts'

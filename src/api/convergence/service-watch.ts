@@ -3,9 +3,9 @@
 // readings, does no input or output, and gets the time as an argument.
 
 import { isDeepStrictEqual } from 'node:util'
-import { parseTime } from '../../lib/clock.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../docker-json.ts'
 import { hookTimeMs } from '../hooks/task-hooks.ts'
 import { type AwaitedService, awaitedText } from '../observe/task-wait.ts'

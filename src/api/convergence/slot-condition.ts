@@ -1,7 +1,7 @@
 // The one diagnosis: the condition of a slot, from its tasks. Updates, releases, waiting commands, `why`, `status`, notifications, metrics
 // and the page read it. A slot is the place of one replica; in a global service, each node is a slot.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskWait } from '../observe/task-wait.ts'
 import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, recoveryMs } from './failure-series.ts'
 import { schedulerWait, wasNeverHealthy } from './older-texts.ts'

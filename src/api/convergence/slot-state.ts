@@ -1,6 +1,6 @@
 // What the condition of a slot means for a command or a release that waits for its service.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskJson } from '../docker-json.ts'
 import { withCause } from '../observe/task-cause.ts'
 import type { ServiceSpec } from '../spec.ts'

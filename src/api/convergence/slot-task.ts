@@ -1,6 +1,6 @@
 // What the diagnosis reads of a task. A task of the store has all of it; a task of the API is converted.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskJson } from '../docker-json.ts'
 import type { Task, TaskStatus } from '../objects.ts'
 import { withCause } from '../observe/task-cause.ts'

@@ -2,7 +2,7 @@
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
-import { isTimeZone } from '../../lib/time-zone.ts'
+import { isTimeZone } from '../../lib/time/time-zone.ts'
 import { LIMITS } from '../limits.ts'
 
 export type Expression = { readonly text: string; readonly zone: string | undefined } & (

@@ -1,7 +1,7 @@
 // Reads the JSON in a label that holds hooks. No error repeats a value, because values may be passwords.
 
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { tryJson } from '../../lib/try-json.ts'
 import { LIMITS } from '../limits.ts'
 import { isRecord } from '../spec-equality.ts'
 

@@ -2,7 +2,7 @@
 // by the digest of its manifest. Layers and settings are the same in both.
 
 import { createHash } from 'node:crypto'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 

@@ -1,7 +1,7 @@
 // The engine's multiplexed log stream. A frame has an 8-byte header (number of the stream, three zeros, length) and contains one line.
 // Workers send each line with the engine's timestamp; clients get the line with the timestamp and details that they asked for.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 
 /**
  * Numbers of the streams. A worker sends an empty frame of stream 0 (DETAILS_FRAME) to announce that each later line

@@ -1,9 +1,9 @@
 // Searches logs for a pattern. A worker searches its own logs; the leader does the same with the lines of an older worker.
 
 import type { RE2JS } from 're2js'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { Mutex } from '../../lib/mutex.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { LIMITS } from '../limits.ts'
 import { refusal } from '../validation/refusal.ts'
 import {

@@ -1,8 +1,8 @@
 // What a worker knows about a task's failure beyond Docker's text. In the API it is the task's field `Status.Cause`.
 
-import { printable } from '../../lib/escape-units.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 
 export interface TaskCause {
   /** set if the kernel has killed a process of the task for memory; `LimitBytes` is 0 if the task has no limit */

@@ -1,6 +1,6 @@
 // How two releases of a stack differ.
 
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { diffSpecs, type FieldChange } from '../spec-diff.ts'
 import type { ReleaseJson } from './json.ts'
 

@@ -1,6 +1,6 @@
 // Decodes requests to deploy a stack and to roll it back.
 
-import { printable } from '../../lib/escape-units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { LIMITS } from '../limits.ts'
 import {
   always,

@@ -2,8 +2,8 @@
 // brace, so none can become a placeholder in Caddy's configuration, such as {file./etc/passwd}.
 
 import { domainToASCII } from 'node:url'
-import { formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/cidr.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/ip/cidr.ts'
 import type { User } from './route.ts'
 
 const MAX_ITEMS = 1_000

@@ -1,8 +1,8 @@
 // The settings of the cluster, except those of its HTTP proxy.
 
-import { isAgeRecipient } from '../../lib/age-recipient.ts'
-import { overlaps, parseCidr } from '../../lib/cidr.ts'
+import { isAgeRecipient } from '../../lib/crypto/age-recipient.ts'
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
+import { overlaps, parseCidr } from '../../lib/ip/cidr.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from '../defaults.ts'
 import { LEVELS } from '../feature-levels.ts'
 import {

@@ -1,6 +1,6 @@
 // Parsers for the values of the labels in containers.ts. Each parser returns undefined for an invalid value.
 
-import { tryJson } from '../../lib/try-json.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { isRecord } from '../spec-equality.ts'
 
 /**

@@ -1,6 +1,6 @@
 // Finds the setting that the author of an unknown label probably meant.
 
-import { suggestions } from '../../lib/suggest.ts'
+import { suggestions } from '../../lib/text/suggest.ts'
 import { type Scope, SETTING_PREFIX, type Setting } from './setting.ts'
 import { fixedPart, SETTINGS, settingsNamed } from './table.ts'
 

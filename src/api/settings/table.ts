@@ -1,6 +1,6 @@
 // The table of all settings. Validation, feature levels, roles, warnings, shell completion and docs/reference/settings.md come from it.
 
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { ADDRESS_RANGES, CLUSTER } from './cluster.ts'
 import { CONTAINER_OPTIONS } from './containers.ts'
 import { PROXY } from './proxy.ts'

@@ -2,10 +2,10 @@
 // treats null as absent. It returns fields in Docker's order without empty ones, so that the API can show a stored spec
 // unchanged. Errors contain the position: `TaskTemplate.ContainerSpec.Env[2]: expected string, found number`.
 
-import { compareText } from '../../lib/compare-text.ts'
+import { exactInteger, numberWithin, parseExactJson } from '../../lib/encoding/exact-json.ts'
+import { outlineJson } from '../../lib/encoding/json-outline.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { exactInteger, numberWithin, parseExactJson } from '../../lib/exact-json.ts'
-import { outlineJson } from '../../lib/json-outline.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { LIMITS } from '../limits.ts'
 import { isRecord } from '../spec-equality.ts'
 

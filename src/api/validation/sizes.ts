@@ -1,7 +1,7 @@
 // Limits for the size of specs. They come before all other checks, whose work grows with that size. An object that an earlier version has
 // stored may be beyond a limit: it can be updated as long as it does not grow further.
 
-import { encodeTransient } from '../../lib/codec.ts'
+import { encodeTransient } from '../../lib/encoding/codec.ts'
 import { LIMITS } from '../limits.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { invalidArgument } from './refusal.ts'

@@ -2,7 +2,7 @@
 // store can be older than the disks, after a restore. Comparing two lineages needs no clock.
 
 import { createHash } from 'node:crypto'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { inItsSlot, type StandsFor } from '../hooks/step-job.ts'
 
 /** Data whose relation lies further back counts as diverged, which is the safe answer. */

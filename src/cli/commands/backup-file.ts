@@ -2,9 +2,9 @@
 
 import { statSync } from 'node:fs'
 import { type Backup, readBackup } from '../../api/backup/backup-archive.ts'
-import { openAgeFile } from '../../lib/age-file.ts'
+import { openAgeFile } from '../../lib/crypto/age-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { readFileWithin } from '../../lib/read-file.ts'
+import { readFileWithin } from '../../lib/files/read-file.ts'
 import type { Context } from '../command.ts'
 import { hiddenLine } from '../hidden-line.ts'
 import { CliError } from '../line/cli-error.ts'

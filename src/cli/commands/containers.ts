@@ -1,7 +1,7 @@
 // `swarmctl ps` lists the containers of all nodes.
 
-import { formatTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../docker/cluster-view.ts'
 import { type Flags, filterFlag, formatFlag, intType, quietFlag, switchType } from '../line/flags.ts'

@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import type { Duplex, Readable } from 'node:stream'
-import { sleep } from '../../lib/clock.ts'
+import { sleep } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'

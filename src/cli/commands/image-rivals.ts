@@ -4,7 +4,7 @@
 import type { ServiceJson } from '../../api/docker-json.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
-import { sleep } from '../../lib/clock.ts'
+import { sleep } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { displayImage, parseReference, withDefaultTag } from '../docker/reference.ts'

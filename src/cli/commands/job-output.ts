@@ -2,10 +2,10 @@
 
 import type { Writable } from 'node:stream'
 import type { JobJson, RunJson, RunLogJson } from '../../api/cron/json.ts'
-import type { Timer } from '../../lib/clock.ts'
+import { poll } from '../../lib/async/poll.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
-import { poll } from '../../lib/poll.ts'
+import type { Timer } from '../../lib/time/clock.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
 import { DaemonError } from '../docker/client.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'

@@ -1,10 +1,10 @@
 // `swarmctl job` shows jobs and their runs, and starts, stops and pauses them. Labels give a job its schedule.
 
 import type { JobJson, RunJson } from '../../api/cron/json.ts'
-import { parseTime } from '../../lib/clock.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag, switchType } from '../line/flags.ts'

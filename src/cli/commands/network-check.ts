@@ -2,7 +2,7 @@
 
 import type { NetworkCheckJson, NetworkProbeJson } from '../../api/network-check.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
-import { someOf } from '../../lib/some-of.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'

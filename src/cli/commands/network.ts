@@ -1,10 +1,10 @@
 // The commands of `swarmctl network`.
 
 import type { NetworkJson } from '../../api/docker-json.ts'
-import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
-import { compareText } from '../../lib/compare-text.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { Command, Context } from '../command.ts'
 import { compareVersions, DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'

@@ -1,8 +1,8 @@
 // `swarmctl node update --detach=false` waits until a drained node's tasks have left and its volumes have moved, and shows the progress.
 
 import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds } from '../../api/retirement.ts'
-import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
-import { poll } from '../../lib/poll.ts'
+import { poll } from '../../lib/async/poll.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'

@@ -2,9 +2,9 @@
 
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { NodeSpec } from '../../api/spec.ts'
-import { compareText } from '../../lib/compare-text.ts'
 import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { Command, Context } from '../command.ts'
 import { NameResolver } from '../docker/names.ts'
 import { reference } from '../docker/node-names.ts'

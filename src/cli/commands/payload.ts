@@ -1,13 +1,13 @@
 // The commands that `swarmctl secret` and `swarmctl config` have in common.
 
 import type { SecretJson } from '../../api/docker-json.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { jsonItems } from '../../lib/encoding/json-items.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { readFileStart, readStreamStart } from '../../lib/files/read-file.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { GoStruct } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
-import { jsonItems } from '../../lib/json-items.ts'
-import { readFileStart, readStreamStart } from '../../lib/read-file.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import {

@@ -2,8 +2,8 @@
 
 import type { NodeJson } from '../../api/docker-json.ts'
 import type { AccessState, RightsJson } from '../../api/rbac/user-json.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'

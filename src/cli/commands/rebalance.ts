@@ -2,8 +2,8 @@
 // progress.
 
 import type { RebalancePlanJson, RebalanceRequestJson, RebalanceStatusJson } from '../../api/rebalance.ts'
+import { poll } from '../../lib/async/poll.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
-import { poll } from '../../lib/poll.ts'
 import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { reference } from '../docker/node-names.ts'

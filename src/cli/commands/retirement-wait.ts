@@ -2,8 +2,8 @@
 // withdraw the request if nothing changes any more.
 
 import { type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
-import { sleep } from '../../lib/clock.ts'
-import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/no-progress.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'

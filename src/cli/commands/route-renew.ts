@@ -1,8 +1,8 @@
 // `swarmctl route renew` replaces the certificate of a host now, and waits for the result of the first attempt.
 
 import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
-import { NO_PROGRESS_MS, noProgressText } from '../../lib/no-progress.ts'
-import { poll } from '../../lib/poll.ts'
+import { poll } from '../../lib/async/poll.ts'
+import { NO_PROGRESS_MS, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Command, Context } from '../command.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
 import { CliError } from '../line/cli-error.ts'

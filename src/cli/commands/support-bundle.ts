@@ -1,8 +1,8 @@
 // `swarmctl support-bundle` saves the node's state for a bug report. The file contains no secrets.
 
-import { formatTime } from '../../lib/clock.ts'
-import { syncOutput, writeInPlace } from '../../lib/durable-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { syncOutput, writeInPlace } from '../../lib/files/durable-file.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import { type Flags, textType } from '../line/flags.ts'

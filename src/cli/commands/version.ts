@@ -1,6 +1,6 @@
 // `swarmctl version` shows the versions of swarmctl and of the daemon.
 
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { VERSION } from '../../lib/version.ts'
 import type { Command, Context } from '../command.ts'
 import { API_VERSION } from '../docker/client.ts'

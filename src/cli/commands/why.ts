@@ -3,9 +3,9 @@
 
 import type { ServiceJson } from '../../api/docker-json.ts'
 import type { WhyEventJson, WhyJson, WhyPlacementJson } from '../../api/why.ts'
-import { parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
-import { suggestionList, suggestions } from '../../lib/suggest.ts'
+import { suggestionList, suggestions } from '../../lib/text/suggest.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import { type ApiClient, DaemonError } from '../docker/client.ts'
 import { nodeNames, reference } from '../docker/node-names.ts'

@@ -2,9 +2,9 @@
 // instead of short forms, values of the right type, absolute paths.
 
 import { isAbsolute, join } from 'node:path'
-import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { countPorts, parsePublications } from '../ports.ts'
 import { given, located, textOf } from './fields.ts'
 import type { Lookup } from './interpolate.ts'

@@ -3,7 +3,7 @@
 import { LIMITS } from '../../api/limits.ts'
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../api/object-checks.ts'
 import type { ConfigSpec, Labels, SecretSpec } from '../../api/spec.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { readBytes } from '../line/text-file.ts'
 import { compact, located } from './fields.ts'
 import type { ComposeModel, FileObjectModel, ServiceModel } from './model.ts'

@@ -15,9 +15,9 @@ import type {
   UpdateConfig,
 } from '../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
-import { compareText } from '../../lib/compare-text.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { cut, ValueError } from '../../lib/go-text/strconv.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { addressLabels, publishedPorts } from './convert-addresses.ts'
 import { extraLabels, tmpfsMounts } from './convert-container.ts'
 import { convertMount } from './convert-mount.ts'

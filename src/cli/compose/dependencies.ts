@@ -1,10 +1,10 @@
 // Evaluates `depends_on`. A service does not wait for missing services, nor for services that themselves depend on it,
 // because its tasks would never start.
 
-import { compareText } from '../../lib/compare-text.ts'
+import { strongComponents } from '../../lib/collections/strong-components.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
-import { strongComponents } from '../../lib/strong-components.ts'
-import { didYouMean } from '../../lib/suggest.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { didYouMean } from '../../lib/text/suggest.ts'
 import type { DependencyModel, ServiceModel } from './model.ts'
 import { ComposeError, type Position, place } from './node.ts'
 import { enabledBy } from './profiles.ts'

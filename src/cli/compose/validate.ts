@@ -1,10 +1,10 @@
 // Checks a file against the table of keys (compose-keys.ts). Of several errors only one is reported, the same as by
 // docker: the most deeply nested error, and at the same depth a wrong type before other errors. The texts are docker's.
 
-import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../lib/go-text/units.ts'
-import { didYouMean } from '../../lib/suggest.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { didYouMean } from '../../lib/text/suggest.ts'
 import { countPorts } from '../ports.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
 import {

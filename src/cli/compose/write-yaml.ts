@@ -1,7 +1,7 @@
 // Writes YAML in the style of go-yaml, which docker uses: block style, indentation by two spaces, and quotes only if
 // necessary. Strings that a YAML parser could read as another type get double quotes.
 
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { resolvePlain } from './yaml/resolve-scalar.ts'
 
 export type YamlValue = null | boolean | number | bigint | string | readonly YamlValue[] | YamlMap

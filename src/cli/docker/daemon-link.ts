@@ -2,9 +2,9 @@
 
 import { type ClientRequest, IncomingMessage, request } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
-import type { Clock } from '../../lib/clock.ts'
-import { writeExactJson } from '../../lib/exact-json.ts'
-import { limitText, NO_PROGRESS_MS } from '../../lib/no-progress.ts'
+import { writeExactJson } from '../../lib/encoding/exact-json.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import { limitText, NO_PROGRESS_MS } from '../../lib/time/no-progress.ts'
 import type { Filters } from '../line/flags.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'

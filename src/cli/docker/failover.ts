@@ -4,7 +4,7 @@
 import { IncomingMessage } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
 import { NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
 import { type ApiRequest, DaemonLink, readAll } from './daemon-link.ts'

@@ -1,7 +1,7 @@
 // Tries the managers of a context in order, without waiting for one whose packets vanish (as RFC 8305 tries addresses).
 
-import { type Clock, sleep } from '../../lib/clock.ts'
-import { limitText } from '../../lib/no-progress.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { limitText } from '../../lib/time/no-progress.ts'
 import { ConnectionError } from './connection-error.ts'
 
 /** How long a manager is tried alone. */

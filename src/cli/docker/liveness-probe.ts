@@ -1,7 +1,7 @@
 // Ends the requests to a daemon that is frozen, or behind a dead link: it neither answers nor closes its connections. A request may be
 // silent for a good reason, so its silence alone ends nothing. The daemon must also fail to answer a ping.
 
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 const BEAT_MS = 20_000
 /** Beats are counted instead of time, so that a pause of this process, as after Ctrl-Z, counts as one beat. */

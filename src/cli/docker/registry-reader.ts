@@ -8,7 +8,7 @@ import { connect as connectTls, rootCertificates, type SecureContextOptions } fr
 import { LIMITS } from '../../api/limits.ts'
 import type { RegistryLogin } from '../../api/registry-login.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { readStreamStart } from '../../lib/read-file.ts'
+import { readStreamStart } from '../../lib/files/read-file.ts'
 import { CliError } from '../line/cli-error.ts'
 
 export interface RegistryAccess {

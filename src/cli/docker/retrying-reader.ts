@@ -1,7 +1,7 @@
 // Reads state from the managers for commands that wait, such as `service create`. Such a command continues to wait if
 // the managers elect a new leader.
 
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { DaemonError } from './client.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
 

@@ -8,8 +8,8 @@ import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { UPLOAD_HEAD, type UploadHead } from '../../api/images/json.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { type StreamedEntry, tarEntries } from '../../lib/read-tar.ts'
-import { type StreamedFile, type TarFile, tarStream } from '../../lib/write-tar.ts'
+import { type StreamedEntry, tarEntries } from '../../lib/encoding/read-tar.ts'
+import { type StreamedFile, type TarFile, tarStream } from '../../lib/encoding/write-tar.ts'
 import { CliError } from '../line/cli-error.ts'
 
 export interface SavedImage {

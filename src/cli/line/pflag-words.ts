@@ -1,7 +1,7 @@
 // The rules of pflag for which yargs has no setting: `-abVALUE` is `-a -b VALUE`, a switch never takes the next word,
 // the line ends at `--help` or at the first mistake, and each mistake has its text. All other words pass as typed.
 
-import { suggestionList, suggestions } from '../../lib/suggest.ts'
+import { suggestionList, suggestions } from '../../lib/text/suggest.ts'
 import type { Flag } from './flag.ts'
 import { switchType } from './flags.ts'
 

@@ -3,9 +3,9 @@
 
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { readFileWithin } from '../../lib/files/read-file.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { readFileWithin } from '../../lib/read-file.ts'
 
 const LINE_END = /\r\n|\n|\r/
 const AS_UTF8 = 'save the file as UTF-8'

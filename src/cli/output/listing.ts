@@ -1,8 +1,8 @@
 // The output of `ls` and `ps`: a table, JSON lines or the user's template.
 
-import { compareText } from '../../lib/compare-text.ts'
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { GoMethod, GoStruct, type Value } from '../../lib/go-text/template/value.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { CliError } from '../line/cli-error.ts'
 import { encodeJson } from './format/json.ts'
 import { compileFormat } from './format/render.ts'

@@ -1,7 +1,7 @@
 // Functions for the output of `inspect --pretty`.
 
-import { compareText } from '../../lib/compare-text.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { capitalize } from './table.ts'
 
 export function sortedPairs(values: Readonly<Record<string, string>> | null | undefined): [string, string][] {

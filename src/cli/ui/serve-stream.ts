@@ -2,8 +2,8 @@
 
 import type { WebSocket } from 'ws'
 import type { PageRequest } from '../../api/page/protocol.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { ActionRunner } from './action-runner.ts'

@@ -2,7 +2,7 @@
 
 import type { Duplex } from 'node:stream'
 import type { PageRequest, TerminalSize } from '../../api/page/protocol.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { CliError } from '../line/cli-error.ts'

@@ -2,9 +2,9 @@
 // and sleeps through Retry-After in memory, where the next leader would not know of it.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { type Clock, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import { readAnswer } from '../../lib/http-exchange.ts'
+import { readAnswer } from '../../lib/net/http-exchange.ts'
+import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import { VERSION } from '../../lib/version.ts'
 import { outsideRequest } from '../outside-request.ts'
 

@@ -1,8 +1,8 @@
 // Asks an ACME server when it wants a certificate to be renewed (RFC 9773). The request needs no account.
 
-import { type Clock, parseTime } from '../../lib/clock.ts'
+import { readCertificate } from '../../lib/crypto/x509.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { readCertificate } from '../../lib/x509.ts'
+import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import type { RenewalInfo, RenewalRequest } from '../../manager/http/acme-client.ts'
 import { AcmeTransport } from './acme-transport.ts'
 

@@ -1,6 +1,6 @@
 // Sends the cluster's events to subscribers, and keeps the last 256 for clients that ask for past events, as Docker does.
 
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { containerEvent } from '../../manager/control/events/container-event.ts'
 import { clusterEvent, leadershipEvent } from '../../manager/control/events/events.ts'
 import { jobEvents } from '../../manager/control/events/job-events.ts'

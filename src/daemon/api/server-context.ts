@@ -1,7 +1,7 @@
 // The objects and functions that all routes of the API use.
 
-import type { Clock } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { ControlContext } from '../../manager/control/context.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { NetworkParts } from '../engine/network-parts.ts'

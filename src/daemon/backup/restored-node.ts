@@ -1,7 +1,7 @@
 // Creates this machine's identity and membership for `swarm init --from-backup`, before anything is written to disk or started.
 
+import { createKey, createRequest } from '../../lib/crypto/x509.ts'
 import type { Random } from '../../lib/random.ts'
-import { createKey, createRequest } from '../../lib/x509.ts'
 import { restoredCluster } from '../../manager/membership/restored-cluster.ts'
 import { hostOf, type NodeAddresses } from '../addresses.ts'
 import { newMembership } from '../identity/membership-file.ts'

@@ -3,10 +3,10 @@
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BackupSettings, backupSettings } from '../../api/cluster-settings.ts'
-import { type Clock, formatTime, parseTime, sleep } from '../../lib/clock.ts'
-import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { makeFolderDurably, writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, formatTime, parseTime, sleep } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
 import { sealedBackup } from './sealed-backup.ts'
 

@@ -3,7 +3,7 @@
 
 import { type BackupState, packBackup } from '../../api/backup/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 
 /**
@@ -14,6 +14,6 @@ import type { StoreView } from '../../manager/store/types.ts'
 export async function sealedBackup(view: StoreView, recipient: string, clock: Clock): Promise<Buffer> {
   const state: BackupState = { index: view.index, objects: allObjects(view) }
   // loaded only now, because most nodes never make a backup
-  const { sealInSlices } = await import('../../lib/age-file.ts')
+  const { sealInSlices } = await import('../../lib/crypto/age-file.ts')
   return await sealInSlices(await packBackup(state, clock), recipient, clock)
 }

@@ -3,10 +3,10 @@
 
 import { stat, statfs } from 'node:fs/promises'
 import { bytesText, type DiskPressure } from '../../api/disk-pressure.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Mutex } from '../../lib/mutex.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ManagerDisk } from '../../manager/disk-guard.ts'
 import { type DiskSpace, measuringPauseMs, nextPressure, nextReserve, type PressureLimit } from './disk-level.ts'
 import type { ReserveFile } from './reserve-file.ts'

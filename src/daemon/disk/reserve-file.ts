@@ -5,7 +5,7 @@ import { createCipheriv } from 'node:crypto'
 import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { errorCode } from '../../lib/errors.ts'
-import { isDiskFull } from '../../lib/level-file.ts'
+import { isDiskFull } from '../../lib/leveldb/level-file.ts'
 
 const run = promisify(execFile)
 

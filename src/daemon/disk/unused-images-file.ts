@@ -2,8 +2,8 @@
 // image that has been unused for several days.
 
 import { join } from 'node:path'
-import { withChecksum } from '../../lib/checksum.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { withChecksum } from '../../lib/encoding/checksum.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { CleanUpOptions } from '../../worker/docker/clean-up.ts'
 import { readJson } from '../json-file.ts'
 

@@ -2,8 +2,8 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { writeFileDurably } from '../../lib/durable-file.ts'
 import { unlessMissing } from '../../lib/errors.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { HistoryStorage } from '../../worker/usage/usage-monitor.ts'
 
 /** @param directory the folder with this node's state; it is deleted when the node leaves the cluster */

@@ -12,9 +12,9 @@ import {
 import { connect } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
 import type Docker from 'dockerode'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { type HttpAnswer, readAnswer, responseTo } from '../../lib/http-exchange.ts'
+import { type HttpAnswer, readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { dockerOver, type EngineRequest, unlessRefused } from '../../worker/docker/docker-over.ts'
 import { OLDEST_MINOR, PEER_MINOR, parseMinor, parseTarget } from './api-version.ts'
 

@@ -3,11 +3,11 @@
 // crash, one unlock key opens both.
 
 import { timingSafeEqual } from 'node:crypto'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
+import { untilAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Mutex } from '../../lib/mutex.ts'
-import { untilAborted } from '../../lib/scope.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { unlockKeyBytes } from '../../manager/ca/unlock-key.ts'
 import type { Manager } from '../../manager/manager.ts'
 import type { KeyRing, RecordCodec } from '../../raft/record-codec.ts'

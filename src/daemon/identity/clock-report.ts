@@ -1,11 +1,11 @@
 // A node and a manager whose clocks differ widely refuse each other's certificates, so no heartbeat can show the difference. The node then
 // tells the manager its time in a request of its own. It cannot verify that manager, so it sends nothing else and ignores the answer.
 
-import type { Clock } from '../../lib/clock.ts'
-import type { Dialer } from '../../lib/connection.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { TlsCredentials } from '../../lib/tls.ts'
-import { requestOverTls } from '../../lib/tls-request.ts'
+import type { Dialer } from '../../lib/net/connection.ts'
+import type { TlsCredentials } from '../../lib/net/tls.ts'
+import { requestOverTls } from '../../lib/net/tls-request.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { ControlPort } from '../control-port.ts'
 
 const PATH = '/clock'

@@ -1,7 +1,7 @@
 // This machine's identity in its cluster, in memory. A renewal of the certificate replaces the whole object.
 
-import type { TlsCredentials } from '../../lib/tls.ts'
-import { issuerOf, type NodeCertificate, readNodeCertificate } from '../../lib/x509-node.ts'
+import type { TlsCredentials } from '../../lib/net/tls.ts'
+import { issuerOf, type NodeCertificate, readNodeCertificate } from '../../lib/net/x509-node.ts'
 
 export interface Identity extends TlsCredentials {
   readonly nodeId: string

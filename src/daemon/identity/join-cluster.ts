@@ -2,13 +2,13 @@
 // a manager whose certificate comes from that root.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
-import { backoffMs, jitteredMs } from '../../lib/backoff.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
+import { createKey, createRequest } from '../../lib/crypto/x509.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import type { Trust } from '../../lib/net/tls.ts'
+import { requestOverTls } from '../../lib/net/tls-request.ts'
 import type { Random } from '../../lib/random.ts'
-import type { Trust } from '../../lib/tls.ts'
-import { requestOverTls } from '../../lib/tls-request.ts'
-import { createKey, createRequest } from '../../lib/x509.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { askCa } from '../../manager/ca/ca-routes.ts'
 import { type IssueReply, parseIssueReply, parseRootReply } from '../../manager/ca/issue-request.ts'
 import { parseJoinToken, rootDigest } from '../../manager/trust/join-token.ts'

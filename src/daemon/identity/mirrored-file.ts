@@ -2,12 +2,12 @@
 // number. So if one of them is missing, damaged or older, swarmd's start repairs it from the other, and readers need not know the copy.
 
 import { readFile, rm } from 'node:fs/promises'
-import { checked, withChecksum } from '../../lib/checksum.ts'
-import type { Clock } from '../../lib/clock.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { checked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { setAside } from '../../lib/files/set-aside.ts'
 import type { Log } from '../../lib/log.ts'
-import { setAside } from '../../lib/set-aside.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 export interface MirroredFile {
   readonly path: string

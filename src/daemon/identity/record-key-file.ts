@@ -3,11 +3,11 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { checked, parseChecked } from '../../lib/checksum.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { openSealed, seal } from '../../lib/crypto/key-seal.ts'
+import { checked, parseChecked } from '../../lib/encoding/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import { openSealed, seal } from '../../lib/key-seal.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type KeyRing, RECORD_KEY_BYTES, type RecordKey } from '../../raft/record-codec.ts'
 import { type MirroredFile, removeMirrored, writeMirrored } from './mirrored-file.ts'
 

@@ -2,9 +2,9 @@
 // prom-client.
 
 import { Gauge, type MetricType, Registry } from 'prom-client'
-import { type Clock, sleep } from '../../lib/clock.ts'
-import type { Histogram } from '../../lib/histogram.ts'
-import { inSlices, SLICE_MS, type Steps } from '../../lib/slices.ts'
+import { inSlices, SLICE_MS, type Steps } from '../../lib/async/slices.ts'
+import type { Histogram } from '../../lib/collections/histogram.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Metric, Reading, Scrape } from './metric.ts'
 import { OWN_METRICS } from './own-metrics.ts'
 import { SWARM_METRICS } from './swarm-metrics.ts'

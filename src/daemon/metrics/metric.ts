@@ -1,8 +1,8 @@
 // A metric as data: its name, and a function that reads its value from a sample. swarm-metrics.ts and own-metrics.ts list all metrics.
 
-import type { Histogram } from '../../lib/histogram.ts'
-import type { LoopDelay } from '../../lib/loop-delay.ts'
-import type { Steps } from '../../lib/slices.ts'
+import type { Steps } from '../../lib/async/slices.ts'
+import type { Histogram } from '../../lib/collections/histogram.ts'
+import type { LoopDelay } from '../../lib/process/loop-delay.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import type { Sample } from './node-facts.ts'
 

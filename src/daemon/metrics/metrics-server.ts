@@ -2,10 +2,10 @@
 // because they can change nothing. But they can read data that is not public, so the server is off by default.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { LoopDelayMonitor } from '../../lib/loop-delay.ts'
+import { LoopDelayMonitor } from '../../lib/process/loop-delay.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { Listeners } from '../api/http/connections.ts'
 import { CONTENT_TYPE, renderMetrics } from './exporter.ts'
 import { readinessOf } from './readiness.ts'

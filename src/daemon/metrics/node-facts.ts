@@ -1,6 +1,6 @@
 // The data for metrics, the readiness check and support bundles. It is collected only when one of them is requested.
 
-import type { Histogram } from '../../lib/histogram.ts'
+import type { Histogram } from '../../lib/collections/histogram.ts'
 import type { ManagerMetrics } from '../../manager/manager.ts'
 import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'

@@ -1,7 +1,7 @@
 // The list of `swarmctl status` and the state of each node, on managers.
 
-import { groupBy } from '../../lib/group-by.ts'
-import type { Steps } from '../../lib/slices.ts'
+import type { Steps } from '../../lib/async/slices.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { findProblems } from '../../manager/problems/find-problems.ts'
 import { problemFacts } from '../api/cluster/status-routes.ts'
 import { currentView, type Metric, type Reading, type Scrape } from './metric.ts'

@@ -1,7 +1,7 @@
 // The metrics of HTTPS: every manager has those of the certificates, and every node with a proxy those of its requests.
 
 import type { CertificateJson } from '../../api/http/route-json.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { listRoutes } from '../../manager/control/routes/routes.ts'
 import { each, type Metric, type Reading, type Scrape } from './metric.ts'
 

@@ -2,8 +2,8 @@
 // of them hangs, the answer is late but still comes.
 
 import { statfs } from 'node:fs/promises'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { DiskState } from '../disk/disk-watch.ts'
 import type { Engine } from '../engine/engine.ts'

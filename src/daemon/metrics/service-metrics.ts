@@ -2,7 +2,7 @@
 
 import type { Service } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import type { Steps } from '../../lib/slices.ts'
+import type { Steps } from '../../lib/async/slices.ts'
 import { type Failures, NO_FAILURES } from '../../manager/failure-counts.ts'
 import { type ReplicaCount, replicaCount } from '../../manager/problems/replica-count.ts'
 import { isJob } from '../../manager/tasks/service-settings.ts'

@@ -1,7 +1,7 @@
 // Metrics of volumes, on managers. Only volumes with copies or problems have series of their own.
 
 import type { Volume } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import { hasOutdatedCopy } from '../../manager/volumes/problems.ts'
 import { lostSeconds, nodeName } from '../../manager/volumes/volume-texts.ts'

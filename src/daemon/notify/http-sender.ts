@@ -2,10 +2,10 @@
 // So a failure is described only by its status or code, and no text of an answer is passed on.
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http'
-import { type Clock, parseTime } from '../../lib/clock.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import { VERSION } from '../../lib/version.ts'
-import { withinTime } from '../../lib/within-time.ts'
 import type { Sender, SendResult } from '../../manager/notify/sender.ts'
 import { outsideRequest } from '../outside-request.ts'
 

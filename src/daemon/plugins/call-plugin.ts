@@ -3,9 +3,9 @@
 import { readFile } from 'node:fs/promises'
 import { type RequestOptions, request } from 'node:http'
 import { request as requestTls } from 'node:https'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { readAnswer, responseTo } from '../../lib/http-exchange.ts'
+import { readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { asObject, asText, parseJson } from '../engine/engine-json.ts'
 import type { PluginAddress } from './find-plugin.ts'
 

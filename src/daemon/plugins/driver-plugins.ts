@@ -1,7 +1,7 @@
 // Lists the volume and log drivers that plugins provide. The engine does not manage all plugins, and lists the others
 // only after a container has used them. So they are also found by their sockets and files.
 
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { EnginePlugin } from '../../worker/docker/describe-engine.ts'
 import type { Engine } from '../engine/engine.ts'
 import { asList, asObject, asText } from '../engine/engine-json.ts'

@@ -2,8 +2,8 @@
 
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Engine } from '../engine/engine.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
 

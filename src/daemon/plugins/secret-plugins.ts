@@ -1,8 +1,8 @@
 // Secret drivers as in Docker: plugins of this machine with the capability `secretprovider`.
 
 import type { Driver } from '../../api/spec.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { SecretDrivers, SecretRequest } from '../../manager/dispatcher/secret-request.ts'
 import type { Engine } from '../engine/engine.ts'
 import { asList, asObject, asText } from '../engine/engine-json.ts'

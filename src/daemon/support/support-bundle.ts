@@ -4,11 +4,11 @@ import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { KINDS, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject } from '../../api/objects.ts'
-import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { tarOf } from '../../lib/encoding/write-tar.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { type Clock, formatTime, sleep } from '../../lib/time/clock.ts'
 import { VERSION } from '../../lib/version.ts'
-import { tarOf } from '../../lib/write-tar.ts'
 import {
   encodeClusterInfo,
   encodeConfig,

@@ -3,7 +3,7 @@
 // an address.
 
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
-import { blockBits, blockOf } from '../../lib/address-block.ts'
+import { blockBits, blockOf } from '../../lib/ip/address-block.ts'
 import {
   addressCount,
   type Cidr,
@@ -12,7 +12,7 @@ import {
   parseAddress,
   parseCidr,
   widthOf,
-} from '../../lib/cidr.ts'
+} from '../../lib/ip/cidr.ts'
 
 /** At most this many addresses of one subnet are used. */
 const MAX_ADDRESSES = 2n ** 20n

@@ -3,7 +3,7 @@
 
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
-import { addressCount, parseCidr } from '../../lib/cidr.ts'
+import { addressCount, parseCidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** No ingress network has a block for higher numbers, so nodes get them only when all others are taken. */

@@ -3,7 +3,7 @@
 
 import { subnetsOf } from '../../api/object-facts.ts'
 import type { Network } from '../../api/objects.ts'
-import { CidrTree, type ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
+import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from '../store/types.ts'
 
 const OF_STORE = new WeakMap<StoreView, ProposedSubnets>()

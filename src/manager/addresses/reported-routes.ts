@@ -4,8 +4,8 @@
 import type { DataPlaneProblem } from '../../api/data-plane.ts'
 import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
-import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
-import { CidrTree, type ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
+import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'
+import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import { overlappingNetworks } from '../store/overlapping-networks.ts'
 import type { StoreView } from '../store/types.ts'
 

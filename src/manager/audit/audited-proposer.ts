@@ -6,7 +6,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { Audit } from '../../api/objects.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
 import type { Action } from '../../api/rbac/rights.ts'
-import { type Clock, formatTime } from '../../lib/clock.ts'
+import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import type { Change, Proposer, StoreView } from '../store/types.ts'
 import { changedObjects, isBookkeeping } from './audited-objects.ts'
 

@@ -1,7 +1,7 @@
 // Selects the records that `swarmctl audit` asks for.
 
 import type { AuditedObject, AuditRecord } from '../../api/audit.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 
 /** A record must match each field, and one value of each list that is not empty. */
 export interface AuditQuery {

@@ -2,7 +2,7 @@
 // only his own records of that topic, until his share is no larger than the others.
 
 import type { Audit } from '../../api/objects.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 /** A longer record counts as several, so that one limit bounds both the number of records and their bytes. */
 const USUAL_BYTES = 512

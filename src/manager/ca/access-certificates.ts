@@ -3,11 +3,11 @@
 
 import { X509Certificate } from 'node:crypto'
 import type { Cluster } from '../../api/objects.ts'
-import { parseAddress } from '../../lib/cidr.ts'
+import { createLeafCertificate, readRequest } from '../../lib/crypto/x509.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { parseAddress } from '../../lib/ip/cidr.ts'
+import { BACKDATE_MS, newSerial } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
-import { createLeafCertificate, readRequest } from '../../lib/x509.ts'
-import { BACKDATE_MS, newSerial } from '../../lib/x509-node.ts'
 
 const CLIENT_UNIT = 'swarm-client'
 const SERVER_UNIT = 'swarm-api'

@@ -1,7 +1,7 @@
 // Decides from the store's node record whether a node with a verified certificate may access a path.
 
-import type { PeerIdentity } from '../../lib/connection.ts'
-import type { Refusal } from '../../lib/ws-connection.ts'
+import type { PeerIdentity } from '../../lib/net/connection.ts'
+import type { Refusal } from '../../lib/net/ws-connection.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** `node`: any node of the cluster; `manager`: any manager; `raft`: any manager, for consensus. */

@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatus } from '../../api/error-status.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { type PeerRequest, type PeerResponse, readBody } from '../../lib/tls-request.ts'
+import { type PeerRequest, type PeerResponse, readBody } from '../../lib/net/tls-request.ts'
 import type { CertificateAuthority, IssueClient } from './certificate-authority.ts'
 import {
   type IssueReply,

@@ -9,10 +9,10 @@ import {
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { readRequest } from '../../lib/crypto/x509.ts'
+import { createNodeCertificate, createRootCa } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
-import { readRequest } from '../../lib/x509.ts'
-import { createNodeCertificate, createRootCa } from '../../lib/x509-node.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { makeJoinToken, rootDigest } from '../trust/join-token.ts'
 import { newUnlockKey } from './unlock-key.ts'
 

@@ -3,7 +3,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { validityOf } from '../../lib/x509-node.ts'
+import { validityOf } from '../../lib/net/x509-node.ts'
 
 const YEAR_MS = 365 * 24 * 3_600_000
 const PEM_BLOCK = /-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----/g

@@ -3,8 +3,8 @@
 // A node that is down delays the end until it returns or is removed.
 
 import type { Cluster, Node } from '../../api/objects.ts'
+import { tlsInfo } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
-import { tlsInfo } from '../../lib/x509-node.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { makeJoinToken, rootDigest } from '../trust/join-token.ts'

@@ -1,7 +1,7 @@
 // The key with which users unlock a restarted manager if autolock is on, in Swarm's text format `SWMKEY-1-<base64>`.
 
+import { SEAL_KEY_BYTES } from '../../lib/crypto/key-seal.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { SEAL_KEY_BYTES } from '../../lib/key-seal.ts'
 import type { Random } from '../../lib/random.ts'
 
 const PREFIX = 'SWMKEY-1-'

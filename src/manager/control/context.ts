@@ -1,9 +1,9 @@
 // The context of all control API handlers, and the functions through which they write.
 
 import type { Rights } from '../../api/rbac/rights.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type Findable, type Found, find } from '../store/lookup.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'

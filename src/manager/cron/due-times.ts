@@ -4,7 +4,7 @@
 import { Cron } from 'croner'
 import type { Expression } from '../../api/cron/expression.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { nextClockChangeMs, offsetMs } from '../../lib/time-zone.ts'
+import { nextClockChangeMs, offsetMs } from '../../lib/time/time-zone.ts'
 
 export interface Timing {
   readonly expression: Expression

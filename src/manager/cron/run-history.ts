@@ -3,7 +3,7 @@
 import type { JobRun, JobRuns, RunOutcome } from '../../api/cron/records.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { Service } from '../../api/objects.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { keptRuns, openRun } from '../tasks/job-runs.ts'
 
 export type RunEnd = Pick<JobRun, 'exitCode' | 'reason'> & { readonly outcome: RunOutcome }

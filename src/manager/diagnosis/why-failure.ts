@@ -3,7 +3,7 @@
 import type { Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import type { WhyJson } from '../../api/why.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 /** The task's error, led by its cause; empty if it has neither. */
 export function errorOf({ status }: Task): string {

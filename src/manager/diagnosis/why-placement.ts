@@ -3,7 +3,7 @@
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/why.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import { refusalOf } from '../placement/filters.ts'

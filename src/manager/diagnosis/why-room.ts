@@ -3,7 +3,7 @@
 import { bytesText } from '../../api/disk-pressure.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { passes } from '../placement/filters.ts'
 import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'

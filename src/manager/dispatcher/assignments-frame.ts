@@ -3,7 +3,7 @@
 
 import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
 import type { UpdateSummary } from '../../api/resumption.ts'
-import { encodeTransient } from '../../lib/codec.ts'
+import { encodeTransient } from '../../lib/encoding/codec.ts'
 
 /** An encoded value, as a text with one character for each byte. A small buffer needs twice the memory, and far longer to allocate. */
 export type Item = string

@@ -1,9 +1,9 @@
 // Compares the clock of each node with the leader's, and stores a difference in the node's record.
 
 import { hasFeature } from '../../api/feature-levels.ts'
-import { realClock } from '../../lib/awake-clock.ts'
-import type { Clock } from '../../lib/clock.ts'
-import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import type { StoreView } from '../store/types.ts'
 import type { NodeChange } from './node-writes.ts'
 

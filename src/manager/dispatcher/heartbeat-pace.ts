@@ -3,7 +3,7 @@
 // in a large cluster most heartbeats get none.
 
 import type { HeartbeatPace } from '../../api/dispatcher.ts'
-import { untilMultipleMs } from '../../lib/clock.ts'
+import { untilMultipleMs } from '../../lib/time/clock.ts'
 
 /** A longer pause delays the news of a lost node, so it grows only with the cluster, and to half the period at most. */
 const PAUSE_MS = { small: 2_000, perThousand: 2_500 } as const

@@ -12,7 +12,7 @@ import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 

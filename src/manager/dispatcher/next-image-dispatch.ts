@@ -13,7 +13,7 @@ import { LIMITS } from '../../api/limits.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { StoreObject, Task } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import type { Session } from './session.ts'
 

@@ -2,9 +2,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Node } from '../../api/objects.ts'
+import type { Scope } from '../../lib/async/scope.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import type { Scope } from '../../lib/scope.ts'
 import { updateNode } from '../store/node-writer.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
 

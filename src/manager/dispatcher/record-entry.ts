@@ -3,7 +3,7 @@
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../api/data-plane.ts'
 import { expanded, type RecordRow, shortened } from '../../api/record-rows.ts'
 import { digestOf } from '../../api/resumption.ts'
-import { decode, encodeTransient } from '../../lib/codec.ts'
+import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
 import { bytesOf, type Item, itemOf } from './assignments-frame.ts'
 
 export interface RecordEntry {

@@ -3,8 +3,8 @@
 // wait for their turn, and meanwhile gather more. A message that goes out for another reason takes the records along.
 // All messages are made in slices, because those for thousands of sessions would block Raft for seconds.
 
-import type { Clock, Timer } from '../../lib/clock.ts'
-import { SlicedQueue } from '../../lib/slices.ts'
+import { SlicedQueue } from '../../lib/async/slices.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 const TURNS_PER_SECOND = 500
 /** Unused turns are saved up, so that two changes for all nodes go out at once. */

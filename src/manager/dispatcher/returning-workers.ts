@@ -1,8 +1,8 @@
 // The workers of a large cluster that have got their welcome from a new leader, and wait for their assignments. The assignments cost the
 // leader several times as much. With the welcome, heartbeats and statuses flow again, so all workers get that first.
 
-import type { Clock, Timer } from '../../lib/clock.ts'
-import { SlicedQueue } from '../../lib/slices.ts'
+import { SlicedQueue } from '../../lib/async/slices.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Session } from './session.ts'
 
 /** The return is over when no worker has come for this long. */

@@ -1,6 +1,6 @@
 // All that the dispatcher knows of routes: a feed that it tells about sessions and changes, and that sends proxies what they need.
 
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import type { Session } from './session.ts'
 

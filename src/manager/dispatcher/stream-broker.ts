@@ -4,10 +4,10 @@
 import { STREAM_CREDIT_BYTES, type StreamFrame } from '../../api/dispatcher.ts'
 import { decodeFrame, encodeFrame } from '../../api/stream-frame.ts'
 import { Tunnel } from '../../api/tunnel.ts'
-import type { Clock } from '../../lib/clock.ts'
-import type { Connection } from '../../lib/connection.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import type { Connection } from '../../lib/net/connection.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 const OPEN_TIMEOUT_MS = 10_000
 

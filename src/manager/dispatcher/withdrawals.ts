@@ -2,8 +2,8 @@
 // task, this table lists the nodes that have not confirmed yet. When all have confirmed, the task's worker is told and
 // can stop the container. Pure.
 
-import { groupBy } from '../../lib/group-by.ts'
-import { SetMap } from '../../lib/set-map.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { SetMap } from '../../lib/collections/set-map.ts'
 
 /**
  * How long a task waits for nodes that do not confirm, for example because their swarmd-net hangs. After this time the

@@ -8,9 +8,9 @@ import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
 import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { MAX_STOPPING_TASKS, type WitnessReport } from '../../api/witness.ts'
-import { parseCidr } from '../../lib/cidr.ts'
-import { decode } from '../../lib/codec.ts'
+import { decode } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { parseCidr } from '../../lib/ip/cidr.ts'
 
 const MAX_STATUS_UPDATES = 500
 const MAX_TEXT = 4096

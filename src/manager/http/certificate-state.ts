@@ -1,7 +1,7 @@
 // The state of a host's web certificate, in words.
 
 import type { CertificateJson } from '../../api/http/route-json.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { acmeObjectProblems } from './acme-client.ts'
 import { orderPlan } from './order-plan.ts'

@@ -2,9 +2,9 @@
 
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import type { RouteErrorsJson } from '../../api/http/route-json.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
-import { someOf } from '../../lib/some-of.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface RouteErrors {

@@ -16,8 +16,8 @@ import {
   UNAVAILABLE,
 } from '../../api/routes/route.ts'
 import { orElse } from '../../api/routes/route-values.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { portMistakes } from '../../traefik/label-mistakes.ts'
 import type { StoreView } from '../store/types.ts'

@@ -4,9 +4,9 @@
 
 import { createHash, createPublicKey } from 'node:crypto'
 import type { Certificate } from '../../api/objects.ts'
+import { createKey, createLeafCertificate, createRootCertificate, publicKeyOf } from '../../lib/crypto/x509.ts'
+import { BACKDATE_MS, newSerial, rootValidity } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
-import { createKey, createLeafCertificate, createRootCertificate, publicKeyOf } from '../../lib/x509.ts'
-import { BACKDATE_MS, newSerial, rootValidity } from '../../lib/x509-node.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 
 export const ROOT_ID = 'root'

@@ -3,8 +3,8 @@
 import type { CommandNote, NodeCommand } from '../../api/node-command.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import { ALIVE_EVERY_MS, type Progress } from '../../api/volumes/commands.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 const SILENCE_MS = 6 * ALIVE_EVERY_MS
 export const MAX_MESSAGE_LENGTH = 1_000

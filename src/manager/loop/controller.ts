@@ -2,8 +2,8 @@
 // says which keys an event concerns, and which transactions to propose for a key. All functions are synchronous and use only the view and
 // the context, so that tests can repeat each decision.
 
-import type { Stall } from '../../lib/awake-clock.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Stall } from '../../lib/time/awake-clock.ts'
 import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
 
 export interface ReconcileContext {

@@ -2,13 +2,13 @@
 // key with unanswered proposals waits, so that its transactions never conflict with each other; other keys continue. Failed transactions
 // are retried or shown to the user.
 
-import { AwakeClock, realClock } from '../../lib/awake-clock.ts'
-import { backoffMs } from '../../lib/backoff.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
-import { SteadyTime } from '../../lib/steady-time.ts'
+import { AwakeClock, realClock } from '../../lib/time/awake-clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
+import { SteadyTime } from '../../lib/time/steady-time.ts'
 import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import type { Controller, Decision, Problem, ReconcileContext } from './controller.ts'
 import type { TurnBudget } from './turn-budget.ts'

@@ -1,8 +1,8 @@
 // What every loop of the leader is given.
 
-import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
 import type { Subscribe } from './keyed-loop.ts'
 

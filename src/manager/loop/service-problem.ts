@@ -1,7 +1,7 @@
 // Shows a problem to the user by writing it into the service's record.
 
 import type { Service } from '../../api/objects.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { Transaction } from '../store/types.ts'
 import type { Problem } from './controller.ts'
 

@@ -2,7 +2,7 @@
 
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import { compareTaskStates, type TaskState } from '../../api/spec.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 
 /**
  * Returns the task's next status. If the state stays the same, the new status gets a later time than the old one, because `Store.apply`

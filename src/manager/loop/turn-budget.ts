@@ -1,7 +1,7 @@
 // Shares the process's only thread among the leader's control loops, so that they never block Raft for long. A control loop waits for its
 // turn, works while `hasTime` returns true, and then queues again behind the other loops.
 
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 /**
  * Time for which all control loops together may work in one turn of Node.js's event loop. A single decision may exceed it by a few

@@ -1,7 +1,7 @@
 // Calculates the end of waits that begin at a stored time. An earlier leader may have stored the time, and its clock may have been ahead.
 // If the stored time lies in the future, a delay counts as over, because it could otherwise last for hours. A time limit begins again.
 
-import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
+import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import type { ReconcileContext } from './controller.ts'
 
 /** A time limit that ended so long before this leader's clock began to run was watched by nobody, or one of the clocks is wrong. */

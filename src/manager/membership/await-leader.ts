@@ -1,9 +1,9 @@
 // A manager with damaged state gives that state up only when the other managers have a leader without it, who can send it a new copy.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { poll } from '../../lib/async/poll.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { poll } from '../../lib/poll.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 export interface AwaitLeaderOptions {
   /** the other managers, the most likely leader first; read again before each round */

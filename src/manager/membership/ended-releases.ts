@@ -1,7 +1,7 @@
 // After a restore or a forced cluster, the store may not know which migrations of an open release have run, so the release ends. A failed
 // release would go on when its service recovers, so it ends too if it has steps left.
 
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { mayRun } from '../tasks/slots.ts'

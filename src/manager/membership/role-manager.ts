@@ -3,9 +3,9 @@
 // if the remaining managers have a quorum.
 
 import type { Node } from '../../api/objects.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { updateNode } from '../store/node-writer.ts'
 import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
 

@@ -3,7 +3,7 @@
 
 import type { ChannelSettings } from '../../api/notify/records.ts'
 import type { Labels } from '../../api/spec.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { DescribedAlert, Message } from './message.ts'
 
 export interface AlertmanagerAlert {

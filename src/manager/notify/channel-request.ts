@@ -2,7 +2,7 @@
 
 import { unescape as percentDecoded } from 'node:querystring'
 import type { ChannelSettings } from '../../api/notify/records.ts'
-import { escapeUnits } from '../../lib/escape-units.ts'
+import { escapeUnits } from '../../lib/text/escape-units.ts'
 import { alertmanagerBody } from './alertmanager-body.ts'
 import { chatText, chatTitle, worstNews } from './chat-text.ts'
 import type { Message } from './message.ts'

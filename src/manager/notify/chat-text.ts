@@ -1,7 +1,7 @@
 // A message as plain text for people.
 
 import type { Severity } from '../../api/observe/problems.ts'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import type { DescribedAlert, Message } from './message.ts'
 
 /** room for the last line, which counts what is left out */

@@ -1,6 +1,6 @@
 // Makes a text fit for a message: one line without control characters, of bounded size.
 
-import { printable } from '../../lib/escape-units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 
 const ELLIPSIS_BYTES = 3
 

@@ -4,7 +4,7 @@ import { LIMITS } from '../../api/limits.ts'
 import type { Alert } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { clipped } from './clipped.ts'
 import { type LastingProblem, type ProblemWatch, SETTLE_MS } from './problem-watch.ts'
 

@@ -2,7 +2,7 @@
 
 import { LASTING_FAILURES, type Outcome } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
-import { backoffMs } from '../../lib/backoff.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
 import type { SendResult } from './sender.ts'
 
 const RETRY_MS = { first: 10_000, max: Infinity }

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { backoffMs } from '../../lib/backoff.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
 
 /** How long a problem must last before it is told, and be gone before its end is told. */
 export const SETTLE_MS = 30_000

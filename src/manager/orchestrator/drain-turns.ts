@@ -4,7 +4,7 @@
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { currentUpdateSettings } from '../tasks/service-settings.ts'
 import { isRunning, isStarting, newest, type StandingSlot } from '../tasks/slots.ts'

@@ -5,7 +5,7 @@
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
 import { startsAtMs } from '../tasks/restart-backoff.ts'

@@ -4,7 +4,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { awaitsAllocator, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'
 import { isJob } from '../tasks/service-settings.ts'
 

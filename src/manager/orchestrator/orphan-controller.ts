@@ -2,7 +2,7 @@
 // releases the task's addresses and lets the history limit remove the task. The controller's keys are node ids.
 
 import type { Node, Task } from '../../api/objects.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'

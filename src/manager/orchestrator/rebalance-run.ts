@@ -3,7 +3,7 @@
 
 import type { Rebalance, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'

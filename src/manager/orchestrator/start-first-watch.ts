@@ -6,7 +6,7 @@
 import { ADDRESS_NOT_HERE } from '../../api/data-plane.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { hostPortsOf } from '../placement/node-info.ts'

@@ -3,7 +3,7 @@
 
 import type { StepJob } from '../../api/hooks/step-job.ts'
 import type { Task } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'

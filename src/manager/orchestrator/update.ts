@@ -6,7 +6,7 @@
 import type { UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { updateWaitText } from '../../api/update-wait.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { currentUpdateSettings, isRollingBack } from '../tasks/service-settings.ts'
 import { isRunning, newest, type StandingSlot } from '../tasks/slots.ts'

@@ -3,9 +3,9 @@
 
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
-import { RecentMap } from '../../lib/recent-map.ts'
-import { SetMap } from '../../lib/set-map.ts'
+import { RecentMap } from '../../lib/collections/recent-map.ts'
+import { SetMap } from '../../lib/collections/set-map.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import type { SharedFilter } from './filters.ts'

@@ -4,7 +4,7 @@
 // them those with broken tunnels. Pure, so the same state gives the same placement.
 
 import type { Task } from '../../api/objects.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { labelOf } from '../tasks/constraint.ts'
 import { MAX_FAILURES, type NodeInfo } from './node-info.ts'
 

@@ -3,7 +3,7 @@
 
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 
 /**

@@ -2,7 +2,7 @@
 
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { certificateState } from '../http/certificate-state.ts'
 import { routeTable } from '../http/route-table.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'

@@ -2,7 +2,7 @@
 
 import { LASTING_FAILURES } from '../../api/notify/records.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { command } from './problem.ts'
 

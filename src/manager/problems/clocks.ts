@@ -2,9 +2,9 @@
 
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { countText } from '../../lib/count-text.ts'
-import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
-import { BACKDATE_MS } from '../../lib/x509-node.ts'
+import { BACKDATE_MS } from '../../lib/net/x509-node.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import { ofNode } from './problem.ts'

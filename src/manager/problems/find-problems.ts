@@ -2,8 +2,8 @@
 
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson, StatusJson } from '../../api/observe/problems.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import type { Steps } from '../../lib/slices.ts'
+import type { Steps } from '../../lib/async/slices.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'

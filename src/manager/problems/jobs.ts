@@ -3,7 +3,7 @@
 import type { JobRun } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { deployedRun, tasksOfIteration } from '../schedules/run-result.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive, newest } from '../tasks/slots.ts'

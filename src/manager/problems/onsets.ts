@@ -1,7 +1,7 @@
 // Remembers when problems began, and which slots were down. The store forgets old tasks and runs, so the beginning that it shows of a long series moves on.
 
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 
 const FORGET_AFTER_MS = 24 * 3_600_000

@@ -2,7 +2,7 @@
 
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { routeErrors, routeErrorsText } from '../http/route-errors.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'

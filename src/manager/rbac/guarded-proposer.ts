@@ -2,8 +2,8 @@
 
 import type { StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { authorizeChange } from './authorize-change.ts'

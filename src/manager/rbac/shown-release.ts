@@ -3,7 +3,7 @@
 import type { Release } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { seesEnvironment } from './hidden-values.ts'
 import { redactNames } from './redact-names.ts'

@@ -7,7 +7,7 @@ import type { MountSpec, ServiceSpec } from '../../api/spec.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
 import { isRecord, specsEqual } from '../../api/spec-equality.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 /** What an update can change. Without `registryAuth`, the login stays. */
 export type Deployed = Pick<Service, 'spec'> & Partial<Pick<Service, 'registryAuth'>>

@@ -4,7 +4,7 @@
 
 import { rebalanceSettings } from '../../api/cluster-settings.ts'
 import type { Node, Service } from '../../api/objects.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import { isRebalancing } from '../orchestrator/rebalance-run.ts'

@@ -2,8 +2,8 @@
 
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
-import { formatTime } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import { accountOf, isRebalancing } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'

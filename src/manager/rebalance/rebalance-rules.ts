@@ -3,7 +3,7 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
-import { someOf } from '../../lib/some-of.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'

@@ -3,7 +3,7 @@
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { someOf } from '../../lib/some-of.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'

@@ -2,9 +2,9 @@
 
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ReleaseRecord, RevisionRecord } from '../../api/releases/records.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isSameSpec } from '../rbac/update-of.ts'

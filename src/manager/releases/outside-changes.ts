@@ -3,7 +3,7 @@
 import { LIMITS } from '../../api/limits.ts'
 import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { type Difference, differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'

@@ -2,7 +2,7 @@
 // a state must not become a good release, however well its services run: rollbacks would return to versions that nobody meant to combine.
 
 import type { Release } from '../../api/objects.ts'
-import { someOf } from '../../lib/some-of.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { differenceOf, lastGood, releasedServices, revisionsIn } from './history.ts'
 

@@ -6,7 +6,7 @@ import { LISTEN_MAX_MS, MOVED_AFTER_MS, portsText, targetPorts } from '../../api
 import type { Service, Task } from '../../api/objects.ts'
 import { type Route, routeUrl } from '../../api/routes/route.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { portOfRoute, routeTable } from '../http/route-table.ts'
 import { routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'

@@ -3,7 +3,7 @@
 import type { Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'

@@ -4,7 +4,7 @@
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { strongComponents } from '../../lib/strong-components.ts'
+import { strongComponents } from '../../lib/collections/strong-components.ts'
 
 /** @returns a function that gives the steps for which a step waits */
 export function holdersIn(

@@ -1,7 +1,7 @@
 // Decides which releases and revisions of a stack are removed.
 
 import type { Release } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { Decision } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWait } from '../loop/waits.ts'

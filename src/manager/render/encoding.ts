@@ -1,7 +1,7 @@
 // Encodes stored objects as JSON and caches the text, so that even long lists are fast. A stored object is never
 // modified, only replaced, so its text stays valid.
 
-import { writeExactJson } from '../../lib/exact-json.ts'
+import { writeExactJson } from '../../lib/encoding/exact-json.ts'
 
 /** Caches the result of `encode` for each object, as long as the object exists. */
 export function encodedOnce<T extends object>(encode: (object: T) => unknown): (object: T) => string {

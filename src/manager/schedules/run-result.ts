@@ -3,7 +3,7 @@
 import type { JobRun } from '../../api/cron/records.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { nextRunNumber, type RunEnd } from '../cron/run-history.ts'
 import { isVacated } from '../orchestrator/jobs.ts'
 import type { StoreView } from '../store/types.ts'

@@ -3,9 +3,9 @@
 // The controller's keys are service ids.
 
 import type { Service } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { limitText } from '../../lib/no-progress.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { limitText } from '../../lib/time/no-progress.ts'
 import { nextDueMs } from '../cron/due-times.ts'
 import { withEndedRun, withoutTemplate, withRun } from '../cron/run-history.ts'
 import { scheduleProblem } from '../cron/schedule-checks.ts'

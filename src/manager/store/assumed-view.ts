@@ -2,7 +2,7 @@
 
 import { subnetsOf } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
-import { CidrTree } from '../../lib/cidr-tree.ts'
+import { CidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from './types.ts'
 
 export type StackObject = Network | Secret | Config

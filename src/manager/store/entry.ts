@@ -4,7 +4,7 @@
 
 import { formatFor, isKnownFormat, NEWEST_FORMAT } from '../../api/kinds/kinds.ts'
 import type { StoreObject } from '../../api/objects.ts'
-import { decodeTransient, encode } from '../../lib/codec.ts'
+import { decodeTransient, encode } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Change, Transaction } from './types.ts'
 

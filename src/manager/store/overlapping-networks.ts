@@ -1,7 +1,7 @@
 // Finds networks by their addresses.
 
 import type { Network } from '../../api/objects.ts'
-import type { Cidr } from '../../lib/cidr.ts'
+import type { Cidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from './types.ts'
 
 /** The networks that overlap with one of the subnets, sorted by id. */

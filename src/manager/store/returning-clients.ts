@@ -1,7 +1,7 @@
 // Clients that write side by side would fall into two groups: while the entry of one is committed, the other waits. So the next entry waits
 // briefly for the clients that were just answered, and one entry serves all. The journal of ext4 batches its syncs in the same way.
 
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 /** Timers cannot be shorter, and an entry that is committed faster is not worth saving. */
 const MIN_WAIT_MS = 1

@@ -4,7 +4,7 @@
 import { hostPortClaims } from '../../api/kinds/claims.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Reserved, reservationOf } from './reservations.ts'
 
 /** What the other tasks of its node have reserved and `task` cannot use. */

@@ -3,7 +3,7 @@
 
 import { hash as digest } from 'node:crypto'
 import type { StoreObject } from '../../api/objects.ts'
-import { encodeTransient } from '../../lib/codec.ts'
+import { encodeTransient } from '../../lib/encoding/codec.ts'
 
 function objectHash(object: StoreObject): bigint {
   // A digest as text is faster than one as a Buffer, which would get memory of its own outside the heap.

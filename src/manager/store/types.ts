@@ -2,7 +2,7 @@
 
 import type { ClaimCode, NamedKind } from '../../api/kinds/claims.ts'
 import type { Audit, ObjectKind, ObjectsByKind, StoreObject, TaskStatus } from '../../api/objects.ts'
-import type { ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
+import type { ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 
 /**
  * One change of one object. `expectedVersion` is the `meta.version` that the proposer has read; the transaction is refused if the object

@@ -7,8 +7,8 @@
 import type { Service, Task } from '../../api/objects.ts'
 import { restartMaxDelayMs } from '../../api/service-labels.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { backoffMs } from '../../lib/backoff.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { restartSettings } from './service-settings.ts'
 
 /** When a task has run for this long, earlier failures in its slot no longer count. */

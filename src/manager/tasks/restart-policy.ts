@@ -2,7 +2,7 @@
 // is not stored: it is counted from the slot's tasks in the store, so that every leader decides the same.
 
 import type { Service, Task } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { currentRun } from './job-runs.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'

@@ -3,9 +3,9 @@
 
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal } from '../../api/spec.ts'
-import { parseTime } from '../../lib/clock.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 
 export interface Slot {
   /** unique within the service */

@@ -3,8 +3,8 @@
 import { isVolumeName } from '../../api/data-mounts.ts'
 import { type FoundCopies, type FoundVolume, type Inventory, MAX_VOLUMES_PER_NODE } from '../../api/volumes/commands.ts'
 import { parseLineage } from '../../api/volumes/lineage.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 
 const MAX_LABELS_LENGTH = 16 * 1024
 const MAX_GENERATIONS = 64

@@ -4,7 +4,7 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
 import { contains, isSpareOf, type Lineage, replaces } from '../../api/volumes/lineage.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
 import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'

@@ -2,8 +2,8 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
-import { backoffMs } from '../../lib/backoff.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView, Transaction } from '../store/types.ts'

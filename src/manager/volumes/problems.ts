@@ -3,7 +3,7 @@
 import type { Volume } from '../../api/objects.ts'
 import { labelWarnings } from '../../api/settings/warnings.ts'
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { divergenceText } from './choice-texts.ts'

@@ -3,7 +3,7 @@
 import type { Node, Volume } from '../../api/objects.ts'
 import type { HoldJson } from '../../api/retirement.ts'
 import type { VolumeCopy, VolumeMove } from '../../api/volumes/record.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
 import { divergenceText } from './choice-texts.ts'

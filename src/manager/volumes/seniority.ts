@@ -4,7 +4,7 @@
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isInService, usersOf } from './volume-users.ts'

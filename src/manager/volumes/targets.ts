@@ -3,7 +3,7 @@
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersFor, refusalOf, withHome } from '../placement/filters.ts'

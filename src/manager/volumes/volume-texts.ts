@@ -2,8 +2,8 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { VolumeRecovery } from '../../api/volumes/record.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { lineageOf } from './volume-users.ts'
 

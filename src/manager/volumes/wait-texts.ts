@@ -1,8 +1,8 @@
 // Why a task waits for a volume, and the commands that end the wait.
 
 import type { Volume } from '../../api/objects.ts'
-import { formatTime } from '../../lib/clock.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
 import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'

@@ -1,9 +1,9 @@
 // Client of swarmd-net's control socket.
 
 import { request } from 'node:http'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { type HttpAnswer, readAnswer, responseTo } from '../../lib/http-exchange.ts'
+import { type HttpAnswer, readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { ControlCalls, VersionAnswer } from './control-protocol.ts'
 
 /** Longest wait for swarmd-net's version. Without this limit, `swarm leave` would wait forever if swarmd-net hangs. */

@@ -5,7 +5,7 @@
 import type { DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { WitnessOrder } from '../../api/witness.ts'
-import type { TlsCredentials } from '../../lib/tls.ts'
+import type { TlsCredentials } from '../../lib/net/tls.ts'
 import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
 import type { DataPlaneFacts, DataPlaneStatistics, DrainOptions } from './client.ts'

@@ -3,7 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
 
 const FILE = 'ended-tasks.json'
 const FORMAT = 1

@@ -4,11 +4,11 @@
 
 import { type DataPlaneReport, dataPlaneKey } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
-import { backoffMs } from '../../lib/backoff.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { withinTime } from '../../lib/within-time.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type DesiredChange, DesiredStore } from '../records/desired-state.ts'
 import {
   type DataPlane,

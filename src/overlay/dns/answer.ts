@@ -1,6 +1,6 @@
 // Answers a container's DNS query if the name belongs to one of the container's networks. The caller forwards all other queries.
 
-import { formatAddress } from '../../lib/cidr.ts'
+import { formatAddress } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
 import { CLASS_ANY, CLASS_IN, encodeName, encodeRecord, type Query, RCODE, type Reply, TYPE } from './message.ts'
 import { type Found, type NameTable, named } from './name-table.ts'

@@ -2,8 +2,8 @@
 // query's source address identifies the container. Containers cannot fake this address: the data plane's
 // rules drop such packets.
 
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { type EngineContainer, type EngineNames, parseLink } from '../driver/engine-names.ts'
 import { RESOLVER_ADDRESS } from '../kernel/container-resolver.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'

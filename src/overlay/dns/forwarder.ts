@@ -1,9 +1,9 @@
 // Forwards DNS queries to name servers. Equal queries at the same time are sent only once, and answers are
 // cached for their time to live.
 
-import { realClock } from '../../lib/awake-clock.ts'
-import type { Clock } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { lookUp, type NameServer, type Transport } from './lookup.ts'
 import type { Query, Response } from './message.ts'
 import { type Cached, ResponseCache } from './response-cache.ts'

@@ -3,7 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 /** The C library, too, uses only the first three name servers. */
 const SERVERS_MAX = 3

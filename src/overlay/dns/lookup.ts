@@ -3,8 +3,8 @@
 
 import dgram from 'node:dgram'
 import net from 'node:net'
-import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { encodeForward, type Query, RCODE, type Response, readResponse } from './message.ts'
 import { FrameReader, frame } from './tcp-frames.ts'
 

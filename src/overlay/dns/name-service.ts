@@ -1,9 +1,9 @@
 // Starts the name server when the data plane's network namespace has been created, and stops it when the namespace is removed.
 
 import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
-import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { HolderLink } from '../process/holder-link.ts'
 import { type DataPlaneConfig, DNS_ADDRESS, namespacePath } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'

@@ -11,7 +11,7 @@ import {
 } from '../../api/data-plane.ts'
 import { BACKEND_SUFFIX, backendAddress } from '../../api/http/backend-address.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
-import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { DesiredState } from '../records/desired-state.ts'
 import { nameKey } from '../records/name-key.ts'
 import { encodeRecord, TYPE } from './message.ts'

@@ -2,7 +2,7 @@
 // connection and the number of unanswered queries.
 
 import type { Socket } from 'node:net'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { FrameReader, frame } from './tcp-frames.ts'
 
 /** A connection is closed after this time without a complete query. */

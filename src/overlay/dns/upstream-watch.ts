@@ -2,8 +2,8 @@
 // it then asks them for the root zone, until they answer that or any other question. A node whose lookups succeed asks nothing.
 
 import { type DataPlaneProblem, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { lookUp, type NameServer, type Transport } from './lookup.ts'
 import { parseMessage, type Query, RCODE, type Response } from './message.ts'
 

@@ -3,9 +3,9 @@
 
 import { statfsSync } from 'node:fs'
 import { completeRanges } from '../../api/node-ranges.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type Commands, succeed } from '../kernel/commands.ts'
 import { renameContainerLink } from '../kernel/container-link.ts'
 import { resolverPath, resolverScript } from '../kernel/container-resolver.ts'

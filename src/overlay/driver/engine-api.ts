@@ -5,7 +5,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { CodedError } from '../../lib/errors.ts'
-import { responseTo } from '../../lib/http-exchange.ts'
+import { responseTo } from '../../lib/net/http-exchange.ts'
 
 export type EngineLocation = { readonly socketPath: string } | { readonly host: string; readonly port: number }
 

@@ -1,8 +1,8 @@
 // Reads from the Docker Engine what a damaged or outdated EngineState lacks. The engine announces each network and end point only once,
 // but it keeps all that it has told the driver.
 
-import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Log } from '../../lib/log.ts'
 import { bridgePort } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID } from '../records/desired-state.ts'

@@ -5,9 +5,9 @@
 
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { parseChecked, withChecksum } from '../../lib/checksum.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { parseChecked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { Log } from '../../lib/log.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
 import type { EngineLocation } from './engine-api.ts'

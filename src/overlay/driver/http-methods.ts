@@ -3,8 +3,8 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import { bodyWithin } from '../../lib/http-exchange.ts'
 import type { Log } from '../../lib/log.ts'
+import { bodyWithin } from '../../lib/net/http-exchange.ts'
 import type { Answer, Method } from './network-driver.ts'
 
 export interface MethodServerOptions {

@@ -1,8 +1,8 @@
 // Docker's remote IPAM driver. The managers allocate addresses and swarmd passes them to the engine, so this driver
 // accepts every address that the engine requests. It allocates addresses itself only on the node's egress network.
 
-import { type Cidr, containsAddress, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { type Cidr, containsAddress, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { EGRESS_NETWORK_ID } from '../records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../records/driver-options.ts'
 import type { EngineState } from './engine-state.ts'

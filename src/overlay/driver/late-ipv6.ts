@@ -2,9 +2,9 @@
 // another node of the cluster, at any time.
 
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
-import { type Clock, sleep, untilMultipleMs } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { Commands } from '../kernel/commands.ts'
 import { addContainerIpv6 } from '../kernel/container-link.ts'
 import { gatewayIpv6 } from '../records/data-plane-config.ts'

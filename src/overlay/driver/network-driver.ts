@@ -4,8 +4,8 @@
 
 import { endpointMac, type Ipv6Support } from '../../api/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
-import { parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { carriesIpv6 } from '../kernel/mtu.ts'
 import {
   containerPort,

@@ -3,7 +3,7 @@
 // a network driver as IPv6 addresses, `::ffff:10.0.1.5`. Tasks have a hosts file from swarmd instead.
 
 import { constants, open } from 'node:fs/promises'
-import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 
 /** The container can write to the file. */
 const FILE_BYTES_MAX = 1024 * 1024

@@ -1,8 +1,8 @@
 // Runs `ip`, `bridge`, `nft` and `sysctl` in the host's network namespace or in the data plane's, without blocking the event loop.
 
 import { spawn } from 'node:child_process'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type CommandResult, Launcher } from './launcher.ts'
 import { inDialect, NFT_TRIAL, type NftDialect, nftDialect } from './nft-dialect.ts'
 import { NftPrompt } from './nft-prompt.ts'

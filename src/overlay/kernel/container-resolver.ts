@@ -1,7 +1,7 @@
 // Leads a container's DNS queries for 127.0.0.11 to the data plane's name server, by rules in the container's own network namespace.
 // The engine's resolver at that address knows only the containers of its own node, and ends with the engine.
 
-import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 

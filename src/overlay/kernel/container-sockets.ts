@@ -1,7 +1,7 @@
 // Reads a container's connections and unanswered requests from its own sockets. Conntrack does not know them,
 // since traffic within an overlay is bridged and not tracked.
 
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import type { Commands } from './commands.ts'
 
 export interface InboundSockets {

@@ -8,7 +8,7 @@ import {
   type OverlayService,
   type Peer,
 } from '../../api/data-plane.ts'
-import { containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import {
   attachmentMac,
   BRIDGE_LINK_LOCAL,

@@ -3,7 +3,7 @@
 // MTU also updates the entries of records that depend on it.
 
 import type { DataPlaneKey, OverlayNetwork, Peer } from '../../api/data-plane.ts'
-import { atOnce, type Steps } from '../../lib/slices.ts'
+import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
 import {

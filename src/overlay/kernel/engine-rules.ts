@@ -3,7 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { type DataPlaneProblem, ENGINE_RULES_LOST } from '../../api/data-plane.ts'
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { runningEngines } from '../engine-settings.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
 import type { Command } from './host-command.ts'

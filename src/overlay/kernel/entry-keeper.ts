@@ -2,10 +2,10 @@
 // of them. If the kernel refuses an entry, such as a VXLAN id that another tunnel uses, only the network of this entry
 // stops working. All other entries are still written.
 
-import type { Clock } from '../../lib/clock.ts'
+import { inSlices, type Steps } from '../../lib/async/slices.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { inSlices, type Steps } from '../../lib/slices.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { bridgePort, GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
 import { type Commands, succeed } from './commands.ts'

@@ -3,9 +3,9 @@
 // listing share the next one. After a start of swarmd-net, the list also serves to fill the sets of translated
 // connections again (see ../rules/balanced-replies.ts).
 
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type DataPlaneConfig, entryAddresses } from '../records/data-plane-config.ts'
 import { noteKnown } from '../rules/balanced-replies.ts'
 import { type FlowFlush, type FlowNamespace, flowDeletions, flowListings } from '../rules/stale-flows.ts'

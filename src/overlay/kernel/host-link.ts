@@ -2,8 +2,8 @@
 // rules that let the packets of this link pass the host's firewalls.
 
 import { isIP } from 'node:net'
-import { formatAddress, type IpFamily, parseAddress } from '../../lib/cidr.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { formatAddress, type IpFamily, parseAddress } from '../../lib/ip/cidr.ts'
 import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6 } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, USER_CHAIN } from './forward-chain.ts'

@@ -1,7 +1,7 @@
 // What the data plane must know about the links and addresses of its host: they decide the tunnels' source address, where the
 // containers' gateway leads, and whether Tailscale filters the host's input.
 
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
 
 export interface HostSurvey {

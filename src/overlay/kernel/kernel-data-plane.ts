@@ -3,11 +3,11 @@
 
 import { existsSync } from 'node:fs'
 import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
+import { inSlices } from '../../lib/async/slices.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Mutex } from '../../lib/mutex.ts'
-import { inSlices } from '../../lib/slices.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import {
   bridgeName,
   containerPort,

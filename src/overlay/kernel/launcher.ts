@@ -5,9 +5,9 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
-import type { Clock } from '../../lib/clock.ts'
+import { signalProcess } from '../../lib/process/signal-process.ts'
 import { SystemRandom } from '../../lib/random.ts'
-import { signalProcess } from '../../lib/signal-process.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 export interface CommandResult {
   readonly status: number

@@ -1,8 +1,8 @@
 // Reads the kernel entries of the data plane's namespace from the output of `ip -j` and `bridge -j`. Entries that the
 // kernel adds itself are left out: routes of connected networks, link-local addresses and the MACs of bridge ports.
 
+import type { Steps } from '../../lib/async/slices.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { Steps } from '../../lib/slices.ts'
 import { BRIDGE_LINK_LOCAL, BRIDGE_PORT_PREFIX, containerPort } from '../records/data-plane-config.ts'
 import { type EntryMap, entryKey, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
 

@@ -1,7 +1,7 @@
 // Compares the desired kernel entries with the observed ones, and returns the command lines that remove the differences. The
 // lines are in an order in which none refers to a missing entry. Used for all entries, and for the entries of a single change.
 
-import { atOnce, type Steps } from '../../lib/slices.ts'
+import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import {
   addLines,
   type EntryMap,

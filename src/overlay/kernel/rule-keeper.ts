@@ -3,10 +3,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { DataPlaneKey } from '../../api/data-plane.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { inSlices } from '../../lib/async/slices.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { inSlices } from '../../lib/slices.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { DATA_PLANE_TABLE, type DataPlaneConfig } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { PRESENCE_QUERIES } from '../rules/data-plane-tables.ts'

@@ -1,6 +1,6 @@
 // Kernel settings (sysctl) of the data plane's namespace and of the host's. Forwarding is enabled last, after the rules are loaded.
 
-import type { IpFamily } from '../../lib/cidr.ts'
+import type { IpFamily } from '../../lib/ip/cidr.ts'
 import type { Log } from '../../lib/log.ts'
 import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { type Commands, succeed } from './commands.ts'

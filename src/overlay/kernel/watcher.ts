@@ -3,9 +3,9 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { backoffMs } from '../../lib/backoff.ts'
-import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 import type { EntryMap } from './entry.ts'
 import { MAIN_TABLE } from './entry.ts'
 

@@ -4,9 +4,9 @@
 
 import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/data-plane.ts'
 import { addressAndPort, addressesHere, type NodeAddress } from '../../api/publish-addresses.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Mutex } from '../../lib/mutex.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { type ReservedPort, reservePort } from './port-sockets.ts'
 import { hasSctpListener } from './sctp-port.ts'

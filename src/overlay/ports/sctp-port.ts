@@ -2,7 +2,7 @@
 // socket. Before a port is published, the kernel's list of SCTP sockets shows whether another program already listens on it.
 
 import { readFileSync } from 'node:fs'
-import { parseAddress } from '../../lib/cidr.ts'
+import { parseAddress } from '../../lib/ip/cidr.ts'
 
 const ENDPOINTS = '/proc/net/sctp/eps'
 

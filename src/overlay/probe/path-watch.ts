@@ -3,8 +3,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { BrokenPath, Peer } from '../../api/data-plane.ts'
-import { type Clock, type Timer, untilMultipleMs } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { type Echo, encodeNotice, encodeProbe, type Notice, parseDatagram } from './path-messages.ts'
 import { deadTasksOf, type Path, pathsOf } from './path-survey.ts'

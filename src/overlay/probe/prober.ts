@@ -4,8 +4,8 @@
 import { createSocket } from 'node:dgram'
 import { connect, isIP } from 'node:net'
 import type { ProbeResult, ProbeState } from '../../api/network-check.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ProbeTarget } from './probe-plan.ts'
 
 /** Must be less than 1 s: after 1 s the kernel repeats a lost SYN packet, and the loss would not be noticed. */

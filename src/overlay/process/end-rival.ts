@@ -1,10 +1,10 @@
 // Ends a swarmd-net that was started beside systemd's, by hand or by an older swarmd. systemd has replaced its sockets, so nobody can
 // reach it, and its lock would keep the unit from starting until the next boot.
 
-import type { Clock } from '../../lib/clock.ts'
+import { poll } from '../../lib/async/poll.ts'
 import type { Log } from '../../lib/log.ts'
-import { poll } from '../../lib/poll.ts'
-import { signalProcess } from '../../lib/signal-process.ts'
+import { signalProcess } from '../../lib/process/signal-process.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { hostCommand } from '../kernel/host-command.ts'
 import { stateLockPath } from './instance.ts'
 

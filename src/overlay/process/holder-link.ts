@@ -3,10 +3,10 @@
 // sockets.
 
 import { spawn } from 'node:child_process'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { nodeProgram } from '../../lib/node-program.ts'
+import { nodeProgram } from '../../lib/process/node-program.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type FromHolder, type FromServer, HOLDER_PROTOCOL, type OpenFailure } from './holder-protocol.ts'
 import { type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
 

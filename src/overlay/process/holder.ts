@@ -2,12 +2,12 @@
 // dies, the other starts it again, so that clients can always connect to the sockets.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { backoffMs } from '../../lib/backoff.ts'
-import { type Clock, type Timer, untilMultipleMs } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { nodeProgram } from '../../lib/node-program.ts'
-import { signalProcess } from '../../lib/signal-process.ts'
+import { nodeProgram } from '../../lib/process/node-program.ts'
+import { signalProcess } from '../../lib/process/signal-process.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import { type FromHolder, type FromServer, HOLDER_PROTOCOL, type OpenFailure } from './holder-protocol.ts'
 import { type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
 import type { OpenerMessage } from './socket-opener.ts'

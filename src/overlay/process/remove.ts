@@ -2,10 +2,10 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, SystemClock } from '../../lib/clock.ts'
+import { poll } from '../../lib/async/poll.ts'
 import { silentLog } from '../../lib/log.ts'
-import { poll } from '../../lib/poll.ts'
-import { SocketLock } from '../../lib/socket-lock.ts'
+import { SocketLock } from '../../lib/process/socket-lock.ts'
+import { type Clock, SystemClock } from '../../lib/time/clock.ts'
 import { askVersion, callControl } from '../control/control-client.ts'
 import { CONTROL_FILE } from '../control/control-protocol.ts'
 import { KernelDataPlane } from '../kernel/kernel-data-plane.ts'

@@ -3,9 +3,9 @@
 
 import { endpointMac, type OverlayNetwork, type Peer } from '../../api/data-plane.ts'
 import { completeRanges, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
-import { blockOf } from '../../lib/address-block.ts'
-import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { blockOf } from '../../lib/ip/address-block.ts'
+import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { LocalAttachment } from './desired-state.ts'
 
 /** Settings that stay the same as long as a node's data plane exists, whatever the cluster's state. */

@@ -4,10 +4,10 @@
 
 import { type FileHandle, mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { parseChecked, withChecksum } from '../../lib/checksum.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
+import { parseChecked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { errorMessage, unlessMissing } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Mutex } from '../../lib/mutex.ts'
 import { type DesiredChange, DesiredStore } from './desired-state.ts'
 
 const FORMAT = 1

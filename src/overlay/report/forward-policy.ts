@@ -2,7 +2,7 @@
 // and the tables of the machine's owner are not ours to change. Tunnels do not pass this hook, so probes between nodes cannot see it.
 
 import { type DataPlaneProblem, FORWARD_DROPPED } from '../../api/data-plane.ts'
-import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Command } from '../kernel/host-command.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
 

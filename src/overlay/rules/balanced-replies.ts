@@ -3,7 +3,7 @@
 // between containers.) So this node notes each connection that it translates. Rules take the replies to noted connections off the bridge
 // and pass them to the node's IP stack, where conntrack translates them. All other packets stay on the bridge, untracked.
 
-import { type IpFamily, shortAddress } from '../../lib/cidr.ts'
+import { type IpFamily, shortAddress } from '../../lib/ip/cidr.ts'
 import { DATA_PLANE_TABLE } from '../records/data-plane-config.ts'
 
 /**

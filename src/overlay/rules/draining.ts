@@ -1,7 +1,7 @@
 // Finds out whether a task that is about to stop still has active connections. An nftables set contains the task's
 // addresses. For each address, it counts the packets of connections that clients have opened, in both directions.
 
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { DATA_PLANE_TABLE } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 

@@ -2,8 +2,8 @@
 // nftables. The complete ruleset consists of fixed tables and all fragments. To change the ruleset, only the difference between the old and
 // the new fragments is loaded.
 
-import type { IpFamily } from '../../lib/cidr.ts'
-import { atOnce, type Steps } from '../../lib/slices.ts'
+import { atOnce, type Steps } from '../../lib/async/slices.ts'
+import type { IpFamily } from '../../lib/ip/cidr.ts'
 import { DATA_PLANE_TABLE, type DataPlaneConfig } from '../records/data-plane-config.ts'
 import { BALANCED_TABLE } from './balanced-replies.ts'
 

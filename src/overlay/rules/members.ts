@@ -3,7 +3,7 @@
 // change. With a single map, loading would be slow, since the kernel then checks all chains for each element.
 
 import type { PublishedPort } from '../../api/data-plane.ts'
-import type { IpFamily } from '../../lib/cidr.ts'
+import type { IpFamily } from '../../lib/ip/cidr.ts'
 import type { Members, NumberRange, SetElement } from './fragment.ts'
 
 /** The largest number for an end point. Numbers are never reused until all tables are loaded again. */

@@ -2,7 +2,7 @@
 // have an address of a cluster network, and keep some containers from reaching the outside.
 
 import type { OverlayNetwork } from '../../api/data-plane.ts'
-import { type Cidr, containsCidr, formatCidr, parseCidr } from '../../lib/cidr.ts'
+import { type Cidr, containsCidr, formatCidr, parseCidr } from '../../lib/ip/cidr.ts'
 import {
   bridgeMac,
   bridgeName,

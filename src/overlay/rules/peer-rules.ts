@@ -2,7 +2,7 @@
 // to which replies of published ports return, and the control ports that containers may not reach.
 
 import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../api/data-plane.ts'
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import {
   type DataPlaneConfig,
   encryptedPeerMark,

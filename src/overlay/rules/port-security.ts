@@ -2,7 +2,7 @@
 // itself through a virtual address, and the MAC of its gateway.
 
 import type { OverlayNetwork } from '../../api/data-plane.ts'
-import { formatAddress, type IpAddress, parseAddress } from '../../lib/cidr.ts'
+import { formatAddress, type IpAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { attachmentMac, bridgeMac, bridgePort, gatewayIpv6, type WithPrefix } from '../records/data-plane-config.ts'
 import { EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import { GATEWAY_MACS } from './balanced-replies.ts'

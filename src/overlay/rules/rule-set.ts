@@ -4,8 +4,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
-import { SetMap } from '../../lib/set-map.ts'
-import { atOnce, type Steps } from '../../lib/slices.ts'
+import { atOnce, type Steps } from '../../lib/async/slices.ts'
+import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'

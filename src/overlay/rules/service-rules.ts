@@ -9,9 +9,9 @@ import {
   type OverlayService,
   type PublishedPort,
 } from '../../api/data-plane.ts'
-import type { IpFamily } from '../../lib/cidr.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import type { IpFamily } from '../../lib/ip/cidr.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { bridgeName, gatewayIpv6, type WithPrefix } from '../records/data-plane-config.ts'
 import { REFUSE_CHAIN } from './data-plane-tables.ts'
 import { EMPTY_FRAGMENT, type Fragment, type Members, type SetElement } from './fragment.ts'

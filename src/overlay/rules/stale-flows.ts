@@ -3,7 +3,7 @@
 // end point. A TCP connection is deleted later: when the end point's record was removed or its node is down. The client's next packet is
 // then answered with a reset, so that the client notices at once.
 
-import { shortAddress } from '../../lib/cidr.ts'
+import { shortAddress } from '../../lib/ip/cidr.ts'
 
 export type FlowFlush =
   /** Deletes UDP flows to this end point. */

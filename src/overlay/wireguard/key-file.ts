@@ -3,11 +3,11 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import type { Clock } from '../../lib/clock.ts'
-import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { errorCode } from '../../lib/errors.ts'
+import { makeFolderDurably, writeFileDurably } from '../../lib/files/durable-file.ts'
+import { setAside } from '../../lib/files/set-aside.ts'
 import type { Log } from '../../lib/log.ts'
-import { setAside } from '../../lib/set-aside.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { OwnKey } from './plan.ts'
 
 const KEY_BYTES = 32

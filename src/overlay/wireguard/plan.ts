@@ -3,7 +3,7 @@
 
 import { isIP } from 'node:net'
 import type { Peer } from '../../api/data-plane.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { type DataPlaneConfig, wireguardAddress } from '../records/data-plane-config.ts'
 import { type Announcement, parseAnnouncements } from './announcement.ts'
 import { deviceOf, slotOf, WIREGUARD_OVERHEAD_BYTES, wireguardPort } from './layout.ts'

@@ -2,8 +2,8 @@
 // (wireguard.com/xplatform). This protocol has keys in hexadecimal; all other code uses base64.
 
 import { connect } from 'node:net'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { DeviceChange, ObservedDevice, ObservedPeer } from './plan.ts'
 
 const ANSWER_WITHIN_MS = 3000

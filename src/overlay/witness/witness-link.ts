@@ -8,12 +8,12 @@ import {
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
 import type { WitnessReport } from '../../api/witness.ts'
-import { backoffMs } from '../../lib/backoff.ts'
-import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
-import { decode, encode } from '../../lib/codec.ts'
-import { type Connection, type Dialer, isUnreachable } from '../../lib/connection.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { decode, encode } from '../../lib/encoding/codec.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Connection, type Dialer, isUnreachable } from '../../lib/net/connection.ts'
+import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 
 export interface WitnessLinkOptions {
   readonly managers: readonly ManagerAddress[]

@@ -1,8 +1,8 @@
 // Runs the witness of swarmd-net on the real machine, at most one at a time.
 
-import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { WITNESS_ANSWER_MS, type WitnessCall } from '../control/control-protocol.ts'
 import { LocalMachine } from './local-machine.ts'
 import { Witness } from './witness.ts'
@@ -26,7 +26,7 @@ export class WitnessPost {
     const { clock, log } = this.#options
     const machine = new LocalMachine({ ...this.#options, engine, hasLiveRestore, containers: order.containers })
     // Loaded only now, because it is rarely needed and would delay every start.
-    const { WsDialer } = await import('../../lib/ws-connection.ts')
+    const { WsDialer } = await import('../../lib/net/ws-connection.ts')
     const dialer = new WsDialer({ credentials: () => credentials, clock })
     const witness = new Witness({ order, machine, dialer, clock, log })
     this.dismiss()

@@ -1,9 +1,9 @@
 // Watches this machine while swarmd is stopped (see api/witness.ts), and decides when its containers are lost.
 
 import { MAX_STOPPING_TASKS, PLANNED_STOP_MS, type WitnessOrder, type WitnessReport } from '../../api/witness.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
-import type { Dialer } from '../../lib/connection.ts'
 import type { Log } from '../../lib/log.ts'
+import type { Dialer } from '../../lib/net/connection.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { WitnessLink } from './witness-link.ts'
 
 export interface Observation {

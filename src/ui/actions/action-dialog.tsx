@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { argumentsOf } from '../../api/page/actions.ts'
-import { shellText } from '../../lib/shell-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Warning } from '../parts/warning.tsx'

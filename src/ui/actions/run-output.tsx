@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import { printable } from '../../lib/escape-units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import type { Condition } from '../model/conditions.ts'
 import { Badge } from '../parts/badge.tsx'
 import type { Run } from './use-run.ts'

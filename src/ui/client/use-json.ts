@@ -1,8 +1,8 @@
 // Keeps an answer of the API fresh while a component shows it.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { sleep } from '../../lib/time/clock.ts'
 import { clock } from './clock.ts'
 import { getJson } from './get-json.ts'
 

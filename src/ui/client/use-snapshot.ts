@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import type { OverviewJson } from '../../api/observe/overview.ts'
-import { sleep, type Timer } from '../../lib/clock.ts'
+import { sleep, type Timer } from '../../lib/time/clock.ts'
 import { applyOverview, type Snapshot } from '../model/snapshot.ts'
 import { clock } from './clock.ts'
 import { byLines, openStream } from './open-stream.ts'

@@ -1,7 +1,7 @@
 // The columns of the overview: each node with its tasks.
 
 import type { OverviewNode } from '../../api/observe/overview.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Condition, taskCondition } from './conditions.ts'
 import type { Snapshot } from './snapshot.ts'
 

@@ -1,6 +1,6 @@
 // The newest lines of a log, in bounded memory. It knows where a further stream must begin, and which of that stream's lines it has.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { LogLine } from './log-reader.ts'
 
 export const LOG_LIMITS = { lines: 200_000, characters: 20_000_000 } as const

@@ -1,6 +1,6 @@
 // Moments in the user's time zone, also inside the API's texts.
 
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import type { Snapshot } from './snapshot.ts'
 
 const TIME = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const

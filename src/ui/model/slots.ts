@@ -2,8 +2,8 @@
 
 import type { TaskJson } from '../../api/docker-json.ts'
 import type { UpdateStatus } from '../../api/spec.ts'
-import { parseTime } from '../../lib/clock.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { type Condition, taskCondition } from './conditions.ts'
 import type { LogLine } from './log-reader.ts'
 import type { Snapshot } from './snapshot.ts'

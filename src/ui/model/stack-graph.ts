@@ -3,7 +3,7 @@
 import type { RouteJson } from '../../api/http/route-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { VolumeJson } from '../../api/volumes/json.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 
 export interface Box {
   readonly key: string

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import type { StatusJson } from '../../api/observe/problems.ts'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { DeployButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
 import { Card } from '../parts/card.tsx'

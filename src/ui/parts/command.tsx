@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { shellText } from '../../lib/shell-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { Icon } from './icon.tsx'
 

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 
 /** @returns how many items to show, and the button for more; no button if all are shown */
 export function useShowMore(total: number, first: number, noun: string): readonly [number, VNode | false] {

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import type { WhyJson } from '../../api/why.ts'
-import { shellText } from '../../lib/shell-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import type { Loaded } from '../client/use-json.ts'

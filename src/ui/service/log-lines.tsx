@@ -2,8 +2,8 @@
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { parseTime } from '../../lib/clock.ts'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { clock } from '../client/clock.ts'
 import type { LogBuffer } from '../model/log-buffer.ts'
 import type { LogLine } from '../model/log-reader.ts'

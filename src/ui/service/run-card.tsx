@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import type { JobJson, RunJson } from '../../api/cron/json.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useJson } from '../client/use-json.ts'
 import { runCondition } from '../model/conditions.ts'

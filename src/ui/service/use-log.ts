@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import type { StreamStart } from '../../api/page/protocol.ts'
-import { sleep } from '../../lib/clock.ts'
+import { sleep } from '../../lib/time/clock.ts'
 import { clock } from '../client/clock.ts'
 import { openStream } from '../client/open-stream.ts'
 import { LogBuffer } from '../model/log-buffer.ts'

@@ -2,8 +2,8 @@
 
 import type { VNode } from 'preact'
 import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'
-import { countText } from '../../lib/count-text.ts'
-import { shellText } from '../../lib/shell-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { clock } from '../client/clock.ts'
 import { readable } from '../model/readable.ts'
 import { Ago } from '../parts/ago.tsx'

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { OverviewService } from '../../api/observe/overview.ts'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { serviceCondition, type Tone, toneOf } from '../model/conditions.ts'
 import { linkTo, OVERVIEW_LINK, type Place } from '../model/place.ts'

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import type { RouteJson } from '../../api/http/route-json.ts'
-import { countText } from '../../lib/count-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { linkTo } from '../model/place.ts'
 import { shortName } from '../model/snapshot.ts'
 import { Ago } from '../parts/ago.tsx'

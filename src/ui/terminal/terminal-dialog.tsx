@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { StreamEnd } from '../../api/page/protocol.ts'
-import { shellText } from '../../lib/shell-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { ENDED } from '../client/get-json.ts'
 import { openStream, type Stream } from '../client/open-stream.ts'
 import { useCluster } from '../client/use-cluster.ts'

@@ -2,9 +2,9 @@
 // also runs while the clean-up is off. It removes names without force, so the engine keeps what a container or another name still uses.
 
 import { parseBuiltImage, withVariantNames } from '../../api/images/built-image.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { EngineClient } from './engine-client.ts'
 
 export interface BuiltImageSweepOptions {

@@ -2,7 +2,7 @@
 // while a task of this node or a kept release names it. Stopped containers of tasks are never removed here.
 
 import type { CleanUpSettings } from '../../api/cluster-settings.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 export interface EngineImage {
   readonly id: string

@@ -2,10 +2,10 @@
 // to remove an object that is in use again. Volumes are never removed.
 
 import type { CleanUpSettings } from '../../api/cluster-settings.ts'
-import { type Clock, parseTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { SteadyTime } from '../../lib/steady-time.ts'
+import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'
+import { SteadyTime } from '../../lib/time/steady-time.ts'
 import { type EngineContainer, type EngineImage, planCleanUp, type UnusedSince } from './clean-up-plan.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError, unlessGone, unlessRefused } from './docker-over.ts'

@@ -2,8 +2,8 @@
 // task's container, end with the machine's power.
 
 import type { CommandHook, HookPhase } from '../../api/hooks/task-hooks.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type ObservedContainer, stepAborted, taskFailed } from '../executor.ts'
 import { type HookEnd, hookError } from '../hook-error.ts'
 import type { EngineClient } from './engine-client.ts'

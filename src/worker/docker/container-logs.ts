@@ -3,7 +3,7 @@
 import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { engineAnswer } from '../engine-answer.ts'
 import type { EngineClient } from './engine-client.ts'
 import { ttyMessages } from './tty-messages.ts'

@@ -2,9 +2,9 @@
 // missed events do not matter. Each container is inspected by one request at a time, so that the last reported state is also the newest.
 
 import type { Readable } from 'node:stream'
-import { backoffMs } from '../../lib/backoff.ts'
-import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'

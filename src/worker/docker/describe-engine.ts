@@ -1,7 +1,7 @@
 // Turns GET /info into a node description, as Swarm shows it.
 
 import type { NodeDescription } from '../../api/spec.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { SecurityInfo } from './engine-security.ts'
 
 export interface EngineInfo extends SecurityInfo {

@@ -5,7 +5,7 @@ import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { stringify } from 'node:querystring'
 import Docker from 'dockerode'
 import { CodedError } from '../../lib/errors.ts'
-import { readAnswer } from '../../lib/http-exchange.ts'
+import { readAnswer } from '../../lib/net/http-exchange.ts'
 
 export interface EngineRequest {
   readonly method: string

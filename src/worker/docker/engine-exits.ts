@@ -2,7 +2,7 @@
 // when it shuts down, and records nothing that shows it. But it refuses new connections before it does so. So a program has ended by
 // itself if the same run of the engine still accepts a connection afterwards.
 
-import { type Clock, parseTime } from '../../lib/clock.ts'
+import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { EngineClient } from './engine-client.ts'
 

@@ -2,8 +2,8 @@
 // exit code for some minutes, so the next swarmd continues with the id of the exec.
 
 import type { CommandHook } from '../../api/hooks/task-hooks.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { stepAborted, taskFailed } from '../executor.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'

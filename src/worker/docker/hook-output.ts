@@ -2,7 +2,7 @@
 
 import { StringDecoder } from 'node:string_decoder'
 import { framesOf } from '../../api/logs/log-frames.ts'
-import { SecretMask } from '../../lib/secret-mask.ts'
+import { SecretMask } from '../../lib/text/secret-mask.ts'
 
 const SHOWN_CHARACTERS = 500
 

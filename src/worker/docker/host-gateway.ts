@@ -4,7 +4,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { formatAddress, parseCidr } from '../../lib/cidr.ts'
+import { formatAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 

@@ -3,8 +3,8 @@
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { ENDPOINT_REPLIES_KEY } from '../../overlay/records/driver-options.ts'
 import { taskFailed } from '../executor.ts'
 

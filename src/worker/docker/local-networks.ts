@@ -4,9 +4,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type Docker from 'dockerode'
-import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { type NamedContainer, restoreOwnName } from '../../overlay/driver/own-name.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
 import { taskFailed } from '../executor.ts'

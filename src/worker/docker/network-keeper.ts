@@ -3,10 +3,10 @@
 
 import type Docker from 'dockerode'
 import type { Network, Task } from '../../api/objects.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { Mutex } from '../../lib/mutex.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import type { DockerExecutor } from './docker-executor.ts'
 import type { EngineClient, EventFilters } from './engine-client.ts'

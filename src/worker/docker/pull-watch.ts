@@ -1,6 +1,6 @@
 // Follows the progress of one pull. An engine waits for ever for a registry that accepts a request and never answers.
 
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 export interface PullStall {
   /** whether the registry has named the image's layers */

@@ -3,10 +3,10 @@
 
 import type { Attachment, Network, Task } from '../../api/objects.ts'
 import type { PortConfig } from '../../api/spec.ts'
-import { blockBits } from '../../lib/address-block.ts'
-import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/cidr.ts'
-import { compareText } from '../../lib/compare-text.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { blockBits } from '../../lib/ip/address-block.ts'
+import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/ip/cidr.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { DataPlaneFacts } from '../../overlay/control/client.ts'
 import { EGRESS_LINK_PREFIX, LINK_NAME_KEY } from '../../overlay/driver/link-name.ts'
 import { EGRESS_NETWORK_ID, type HostModePort } from '../../overlay/records/desired-state.ts'

@@ -3,10 +3,10 @@
 
 import type { Duplex } from 'node:stream'
 import { LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { PeerSockets } from '../../lib/peer-sockets.ts'
-import { withinTime } from '../../lib/within-time.ts'
+import type { PeerSockets } from '../../lib/net/peer-sockets.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { LinkStream } from './link-stream.ts'
 
 const ACCEPTED = '+'

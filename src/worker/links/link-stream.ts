@@ -3,9 +3,9 @@
 
 import { Duplex } from 'node:stream'
 import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
-import { BufferCollector } from '../../lib/buffer-collector.ts'
-import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { BufferCollector } from '../../lib/process/buffer-collector.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 const CHUNK_BYTES = 256 * 1024
 

@@ -4,8 +4,8 @@ import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import type { DiskPressure } from '../../api/disk-pressure.ts'
 import type { LogOrigin } from '../../api/logs/kept-logs.ts'
 import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
-import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 export interface HeldLog {
   readonly origin: Pick<LogOrigin, 'taskId' | 'serviceName' | 'stack'>

@@ -2,9 +2,9 @@
 
 import { mkdir, open, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Clock } from '../../lib/clock.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
-import { setAside } from '../../lib/set-aside.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { setAside } from '../../lib/files/set-aside.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 export interface LogFolder {
   /** Creates the folder if it is missing. Call this first. */

@@ -1,7 +1,7 @@
 // Answers a manager's question about the requests that one proxy has served.
 
 import { type AccessQuery, matchesQuery } from '../../api/http/access-log.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { accessEntry, parseLogLine } from './caddy-access-log.ts'
 import { RollingLog } from './rolling-log.ts'
 

@@ -1,7 +1,7 @@
 // Counts the answers of one service's tasks in a proxy's access log, while the leader evaluates a release by them.
 
 import { type AnswerQuery, type Answers, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
-import { sleep } from '../../lib/clock.ts'
+import { sleep } from '../../lib/time/clock.ts'
 import type { AccessLogSource } from './access-log-stream.ts'
 import { parseLogLine } from './caddy-access-log.ts'
 import { RollingLog } from './rolling-log.ts'

@@ -2,7 +2,7 @@
 // waits neither for swarmd nor for the engine.
 
 import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
 /** An anonymous volume of the proxy's container. */

@@ -4,7 +4,7 @@
 import { blindSite } from '../../api/http/blind-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasFront, type ProxySettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { ACCESS_LOG, LOG_FIELDS } from './caddy-access-log.ts'
 import { FAILURE_PAGES, LOGS } from './caddy-failures.ts'
 import { forwardedHeaders } from './caddy-forwarded-headers.ts'

@@ -4,7 +4,7 @@
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { FailingRoute } from '../../api/node-troubles.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 
 /** The requests of a route so far. */
 export interface RouteTotals {

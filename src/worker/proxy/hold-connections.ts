@@ -4,9 +4,9 @@
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { lingerRules } from './linger-rules.ts'
 
 export interface HoldOptions {

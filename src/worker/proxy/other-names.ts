@@ -4,7 +4,7 @@
 import { X509Certificate } from 'node:crypto'
 import type { KeyPair, Site } from '../../api/http/site.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
-import { compareText } from '../../lib/compare-text.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 
 /** The table holds a copy for each name. Public CAs put at most this many into a certificate. */
 const MAX_NAMES = 250

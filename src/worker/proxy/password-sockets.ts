@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { chmod, open, rename, rm } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { dirname, join } from 'node:path'
-import { matchesWeakHash } from '../../lib/weak-password.ts'
+import { matchesWeakHash } from '../../lib/crypto/weak-password.ts'
 import { PASSWORD_SOCKET, USERS_HEADER } from './caddy-basic-auth.ts'
 
 /** The work grows with the length. htpasswd has the same limit. */

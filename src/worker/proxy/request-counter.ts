@@ -2,10 +2,10 @@
 
 import type { Site } from '../../api/http/site.ts'
 import type { NodeDescription } from '../../api/spec.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { Histogram } from '../../lib/collections/histogram.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { Histogram } from '../../lib/histogram.ts'
 import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type LoggedRequest, parseLogLine, statusOf } from './caddy-access-log.ts'
 import { FailingRoutes, ROUTE_LOOK_MS, type Silence, silenceAfter } from './failing-routes.ts'
 import { RollingLog } from './rolling-log.ts'

@@ -4,8 +4,8 @@
 import { constants } from 'node:fs'
 import { type FileHandle, lstat, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { unlessMissing } from '../../lib/errors.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 
 interface LogFile {
   readonly name: string

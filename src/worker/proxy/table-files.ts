@@ -10,7 +10,7 @@
 
 import assert from 'node:assert'
 import type { Site } from '../../api/http/site.ts'
-import { groupBy } from '../../lib/group-by.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, chainOf, hashOf } from './chains.ts'
 import { PATH_ENDS, type Rule, siteRules } from './site-rules.ts'

@@ -1,7 +1,7 @@
 // The bytes in which a node keeps its history of usage: the format's number, a SHA-256 of the rest, and the rest in MessagePack.
 
 import { createHash } from 'node:crypto'
-import { decode, encodeTransient } from '../../lib/codec.ts'
+import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoredHistory } from './usage-history.ts'
 

@@ -2,8 +2,8 @@
 
 import { type UsageColumns, type UsageValues, usageValues } from '../../api/observe/usage.ts'
 import type { HistoryRow, UsageQuery, UsageWindow } from '../../api/observe/usage-report.ts'
-import { groupBy } from '../../lib/group-by.ts'
-import type { Steps } from '../../lib/slices.ts'
+import type { Steps } from '../../lib/async/slices.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Field, stepBefore, type Track } from './track.ts'
 import type { Owner, UsageHistory } from './usage-history.ts'
 

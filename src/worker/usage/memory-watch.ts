@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/node-troubles.ts'
 import type { TaskCause } from '../../api/observe/task-cause.ts'
 import type { NodeDescription } from '../../api/spec.ts'
-import { type Clock, formatTime } from '../../lib/clock.ts'
+import { untilAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { untilAborted } from '../../lib/scope.ts'
+import { type Clock, formatTime } from '../../lib/time/clock.ts'
 
 export interface MemoryWatchOptions {
   readonly clock: Clock

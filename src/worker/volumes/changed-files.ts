@@ -2,7 +2,7 @@
 // mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may
 // have changed since the last transfer, and the receiver gives its copies of them another time.
 
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { syncDisk } from './directories.ts'
 import { type KnownFolder, MAX_FOLDERS, type Scan, scanTree } from './scan-tree.ts'
 

@@ -2,9 +2,9 @@
 
 import { existsSync, type StatsFs } from 'node:fs'
 import { opendir, readdir, readFile, rename, statfs } from 'node:fs/promises'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { runProgram } from './program.ts'
 
 /** A copy stops before the disk is full, because the node's containers and its manager need the disk too. */

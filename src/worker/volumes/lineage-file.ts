@@ -2,9 +2,9 @@
 
 import { writeFile } from 'node:fs/promises'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
-import { parseChecked, withChecksum } from '../../lib/checksum.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { parseChecked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import { textIn } from './directories.ts'
 
 const FORMAT = 1

@@ -3,10 +3,10 @@
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { nodeProgram } from '../../lib/node-program.ts'
+import { nodeProgram } from '../../lib/process/node-program.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 
 export const RESUME_COMMAND = 'resume'

@@ -2,10 +2,10 @@
 
 import { rm, writeFile } from 'node:fs/promises'
 import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
-import { realClock } from '../../lib/awake-clock.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from '../docker/container-body.ts'
 import { isEngineError } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'

@@ -1,6 +1,6 @@
 // Measures the disk use of volumes. That takes minutes with millions of files, so callers get the last known sizes after a short wait.
 
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { runProgram } from './program.ts'
 
 const WAIT_MS = 1_000

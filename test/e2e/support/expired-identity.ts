@@ -3,10 +3,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import type { RootCa } from '../../../src/api/objects.ts'
-import { SystemClock } from '../../../src/lib/clock.ts'
+import { createKey, createRequest, readRequest } from '../../../src/lib/crypto/x509.ts'
+import { createNodeCertificate } from '../../../src/lib/net/x509-node.ts'
 import { SystemRandom } from '../../../src/lib/random.ts'
-import { createKey, createRequest, readRequest } from '../../../src/lib/x509.ts'
-import { createNodeCertificate } from '../../../src/lib/x509-node.ts'
+import { SystemClock } from '../../../src/lib/time/clock.ts'
 
 const DAY_MS = 24 * 3_600_000
 

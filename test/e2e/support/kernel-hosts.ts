@@ -3,8 +3,8 @@
 
 import { execFile, execFileSync } from 'node:child_process'
 import type { DataPlaneRecord, OverlayNetwork, Peer } from '../../../src/api/data-plane.ts'
-import { SystemClock } from '../../../src/lib/clock.ts'
 import { silentLog } from '../../../src/lib/log.ts'
+import { SystemClock } from '../../../src/lib/time/clock.ts'
 import type { Drift } from '../../../src/overlay/kernel/drift.ts'
 import { KernelDataPlane, type KernelDataPlaneOptions } from '../../../src/overlay/kernel/kernel-data-plane.ts'
 import { type DataPlaneConfig, dataPlaneConfig } from '../../../src/overlay/records/data-plane-config.ts'

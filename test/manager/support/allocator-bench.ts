@@ -2,8 +2,8 @@
 
 import type { Network, Service, Task } from '../../../src/api/objects.ts'
 import type { NetworkSpec, TaskState } from '../../../src/api/spec.ts'
-import { formatTime } from '../../../src/lib/clock.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { formatTime } from '../../../src/lib/time/clock.ts'
 import { allocateNetwork } from '../../../src/manager/addresses/subnets.ts'
 import { Allocator } from '../../../src/manager/allocator/allocator.ts'
 import { Store } from '../../../src/manager/store/store.ts'

@@ -7,10 +7,10 @@ import {
   type WorkerMessage,
 } from '../../../src/api/dispatcher.ts'
 import type { Node, TaskStatus } from '../../../src/api/objects.ts'
-import { decode, encode } from '../../../src/lib/codec.ts'
-import type { CloseInfo, Connection, PeerIdentity } from '../../../src/lib/connection.ts'
+import { decode, encode } from '../../../src/lib/encoding/codec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
+import type { CloseInfo, Connection, PeerIdentity } from '../../../src/lib/net/connection.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts'
 import type { ImageCopier } from '../../../src/manager/dispatcher/image-supply.ts'

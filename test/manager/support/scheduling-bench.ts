@@ -3,8 +3,8 @@
 
 import type { Node, Service, Task } from '../../../src/api/objects.ts'
 import type { TaskState } from '../../../src/api/spec.ts'
-import { formatTime } from '../../../src/lib/clock.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { formatTime } from '../../../src/lib/time/clock.ts'
 import type { Controller } from '../../../src/manager/loop/controller.ts'
 import { ConstraintEnforcer } from '../../../src/manager/orchestrator/constraint-enforcer.ts'
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'

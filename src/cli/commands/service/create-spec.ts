@@ -10,9 +10,9 @@ import type {
   ServiceSpec,
   UpdateConfig,
 } from '../../../api/spec.ts'
-import { compareText } from '../../../lib/compare-text.ts'
 import { cut, parseFloat64 } from '../../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { parseAllPublications, portsOf, publishLabels } from '../../ports.ts'

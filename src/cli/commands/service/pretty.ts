@@ -3,11 +3,11 @@
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { addressesOfOpenPort, publishedTexts } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
-import { parseTime } from '../../../lib/clock.ts'
-import { compareText } from '../../../lib/compare-text.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { printFloat } from '../../../lib/go-text/template/value.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import { sortedPairs } from '../../output/pretty.ts'
 
 /** `networkNames` maps network ids to names. Networks that are not in this map are not shown. */

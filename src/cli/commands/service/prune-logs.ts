@@ -1,7 +1,7 @@
 // `swarmctl service prune-logs` deletes the logs that the nodes keep of a service.
 
 import type { DeletedLogsJson } from '../../../api/logs/kept-logs.ts'
-import { countText } from '../../../lib/count-text.ts'
+import { countText } from '../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../command.ts'
 import { DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'

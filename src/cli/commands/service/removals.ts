@@ -6,7 +6,7 @@
 import { posix } from 'node:path'
 import type { PortConfig } from '../../../api/spec.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
-import { someOf } from '../../../lib/some-of.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
 import type { Flags } from '../../line/flags.ts'
 import { parsePorts, targetKey } from '../../ports.ts'
 import { normalizeIp } from './values.ts'

@@ -13,10 +13,10 @@ import type {
   TaskSpec,
 } from '../../../api/spec.ts'
 import { staticAddressLabel } from '../../../api/static-addresses.ts'
-import { compareText } from '../../../lib/compare-text.ts'
-import { withNextUint64 } from '../../../lib/exact-json.ts'
+import { withNextUint64 } from '../../../lib/encoding/exact-json.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { type Publication, parseAllPublications, portKey, portsOf, publishLabels } from '../../ports.ts'

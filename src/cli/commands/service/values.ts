@@ -15,10 +15,10 @@ import type {
   SecretReference,
 } from '../../../api/spec.ts'
 import { staticAddressLabel } from '../../../api/static-addresses.ts'
-import { formatAddress, parseAddress } from '../../../lib/cidr.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut, parseInt64, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
+import { formatAddress, parseAddress } from '../../../lib/ip/cidr.ts'
 import { decodeText, isOnlyInCommentLines, linesOf } from '../../line/text-file.ts'
 
 const READ_FOR_ALL = 0o444

@@ -3,8 +3,8 @@
 
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { sleep } from '../../../lib/clock.ts'
-import { printable } from '../../../lib/escape-units.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'

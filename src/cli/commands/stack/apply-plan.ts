@@ -2,7 +2,7 @@
 
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
-import { compareText } from '../../../lib/compare-text.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CreatedObjects, isRefusal, naming } from './created-objects.ts'

@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
+import { readStdinWithin } from '../../../lib/files/read-file.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
-import { readStdinWithin } from '../../../lib/read-file.ts'
 import type { Context } from '../../command.ts'
 import { loadCompose, projectDirectory } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'

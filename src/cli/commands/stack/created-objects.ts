@@ -2,7 +2,7 @@
 
 import type { SecretSpec } from '../../../api/spec.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
-import { sleep } from '../../../lib/clock.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { payloadLabels } from '../../../planner/plan-stack.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'

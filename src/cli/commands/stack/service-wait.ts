@@ -3,7 +3,7 @@
 import { type Look, type Reading, ServiceWatch, type Stage } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { groupBy } from '../../../lib/group-by.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { plannedFilters } from './stack-objects.ts'
 

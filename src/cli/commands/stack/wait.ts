@@ -3,8 +3,8 @@
 
 import { failedDependency } from '../../../api/convergence/service-watch.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
+import { poll } from '../../../lib/async/poll.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
-import { poll } from '../../../lib/poll.ts'
 import type { Context } from '../../command.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { PROGRAM } from '../../line/program.ts'

@@ -1,8 +1,8 @@
 // The columns of `swarmctl stats`, in the units of `docker stats`: 100% is one core, memory is binary and traffic is decimal.
 
 import type { UsageGroup, UsageRowJson, UsageSeries, UsageValues } from '../../../api/observe/usage.ts'
-import { printable } from '../../../lib/escape-units.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { renderListing, row } from '../../output/listing.ts'
 import { fromJson } from '../../output/shapes/shape.ts'
 import { highest, sparkline } from './sparkline.ts'

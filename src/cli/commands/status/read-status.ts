@@ -1,7 +1,7 @@
 // Asks the daemon for the status. A daemon that cannot give one is the first thing that is wrong, so the error says what it is.
 
 import type { StatusJson } from '../../../api/observe/problems.ts'
-import { printable } from '../../../lib/escape-units.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { readAll } from '../../docker/daemon-link.ts'

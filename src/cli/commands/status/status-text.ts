@@ -1,11 +1,11 @@
 // The status for people: the totals, then each problem with its cause and its remedy. A long list is folded to fit one screen.
 
 import type { ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
-import { parseTime } from '../../../lib/clock.ts'
-import { countText } from '../../../lib/count-text.ts'
-import { printable } from '../../../lib/escape-units.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
-import { groupBy } from '../../../lib/group-by.ts'
+import { countText } from '../../../lib/text/count-text.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 const IN_FULL = 4

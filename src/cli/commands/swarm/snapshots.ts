@@ -1,8 +1,8 @@
 // `swarmctl swarm snapshots` lists the snapshots of the cluster's state on this manager's disk, or shows the contents
 // of one snapshot.
 
-import { parseTime } from '../../../lib/clock.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import type { Command, Context } from '../../command.ts'
 import { type Flags, formatFlag, quietFlag } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'

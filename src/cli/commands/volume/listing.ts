@@ -1,9 +1,9 @@
 // `swarmctl volume ls` and `swarmctl volume check`.
 
 import type { VolumeCheckJson, VolumeJson } from '../../../api/volumes/json.ts'
-import { parseTime } from '../../../lib/clock.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'

@@ -2,9 +2,9 @@
 
 import { hasFailedOn } from '../../../api/convergence/older-texts.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
-import { sleep } from '../../../lib/clock.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
-import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/no-progress.ts'
+import { sleep } from '../../../lib/time/clock.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
 import type { Context } from '../../command.ts'
 import { reference } from '../../docker/node-names.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'

@@ -2,7 +2,6 @@
 // are pointers. docker's `inspect` reads an object into such a struct and prints the struct, so templates can use
 // exactly the struct's fields.
 
-import { compareText } from '../../../lib/compare-text.ts'
 import {
   GoDuration,
   GoFloat,
@@ -14,6 +13,7 @@ import {
   printValue,
   type Value,
 } from '../../../lib/go-text/template/value.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { encodeJson, goNumber, goString, goTime } from '../format/json.ts'
 
 export type Shape =

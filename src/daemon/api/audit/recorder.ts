@@ -3,10 +3,10 @@
 
 import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../../api/audit.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
-import { type Clock, sleep, type Timer } from '../../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { Random } from '../../../lib/random.ts'
+import { type Clock, sleep, type Timer } from '../../../lib/time/clock.ts'
 import { identified } from '../../../manager/audit/audited-objects.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { AuditFile } from './audit-file.ts'

@@ -1,8 +1,8 @@
 // The record of a client that was turned away before its first request, because of its certificate.
 
 import { type AuditRecord, UNKNOWN_USER } from '../../../api/audit.ts'
-import { formatTime } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
 
 /** @returns undefined if the connection has ended for another reason */
 export function refusedConnection(error: unknown, From: string, Node: string, wallMs: number): AuditRecord | undefined {

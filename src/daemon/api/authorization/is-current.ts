@@ -1,8 +1,8 @@
 // Rights come from a manager's own store, and a manager that is cut off from the others does not hear of a revocation.
 
-import { type Clock, sleep } from '../../../lib/clock.ts'
+import { unlessAborted } from '../../../lib/async/scope.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { unlessAborted } from '../../../lib/scope.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StateAccess } from '../access/state-access.ts'
 
 /** How long a restricted caller waits for a current store. It outlasts an election. */

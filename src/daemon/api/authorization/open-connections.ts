@@ -2,8 +2,8 @@
 
 import { LIMITS } from '../../../api/limits.ts'
 import { type Caller, holderOf } from '../../../api/rbac/caller.ts'
-import type { Clock } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { rightsOf } from '../../../manager/rbac/rights-of.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { Origin } from '../http/authorized-request.ts'

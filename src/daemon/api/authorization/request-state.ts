@@ -1,6 +1,6 @@
 // Makes the state through which a request reads and changes the cluster. Handlers have no other way to the store.
 
-import type { Clock } from '../../../lib/clock.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { adminProposer, guardedProposer } from '../../../manager/rbac/guarded-proposer.ts'
 import { scopedView, visibleView } from '../../../manager/rbac/scoped-view.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'

@@ -3,9 +3,9 @@
 
 import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
 import { httpStatus } from '../../../api/error-status.ts'
-import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Random } from '../../../lib/random.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { changedObjects } from '../../../manager/audit/audited-objects.ts'
 import { type AuditedRequest, auditedProposer, doneRecord } from '../../../manager/audit/audited-proposer.ts'
 import type { Proposer } from '../../../manager/store/types.ts'

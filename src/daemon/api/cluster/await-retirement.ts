@@ -2,9 +2,9 @@
 // outlasts a change of the leader and the time limit of forwarded requests, and it ends with the client.
 
 import { type HoldJson, lastingHolds } from '../../../api/retirement.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
+import { unlessAborted } from '../../../lib/async/scope.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { unlessAborted } from '../../../lib/scope.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 
 const POLL_MS = 250
 /** An election takes seconds. */

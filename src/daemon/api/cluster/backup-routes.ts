@@ -2,8 +2,8 @@
 // returns it unencrypted.
 
 import { refusal } from '../../../api/validation/refusal.ts'
-import { isAgeRecipient } from '../../../lib/age-recipient.ts'
-import { Mutex } from '../../../lib/mutex.ts'
+import { Mutex } from '../../../lib/async/mutex.ts'
+import { isAgeRecipient } from '../../../lib/crypto/age-recipient.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { sealedBackup } from '../../backup/sealed-backup.ts'
 import type { DiskAccess } from '../access/disk-access.ts'

@@ -2,8 +2,8 @@
 // entry for each name, whichever nodes have it.
 
 import type { Volume } from '../../../api/objects.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { groupBy } from '../../../lib/group-by.ts'
 import { equalsOne, hasLabels, parseFilters } from '../../../manager/control/filters.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'

@@ -2,8 +2,8 @@
 
 import type { ImageContent } from '../../../api/images/image-content.ts'
 import type { Platform } from '../../../api/spec.ts'
-import { compareText } from '../../../lib/compare-text.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { isArchitecture, runsArchitecture } from '../../../manager/tasks/architecture.ts'
 
 /** Whether the image is made for the node's own processor. What the image or the node does not state counts as fitting. */

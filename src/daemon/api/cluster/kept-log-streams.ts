@@ -5,10 +5,10 @@ import { KEPT_STREAM, type KeptQuery, type LogOrigin, type LogSubject } from '..
 import { type Frame, framesOf } from '../../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../../api/logs/log-options.ts'
 import type { Node, Task } from '../../../api/objects.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
+import { Scope } from '../../../lib/async/scope.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { groupBy } from '../../../lib/group-by.ts'
-import { Scope } from '../../../lib/scope.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 
 export interface KeptRequest {

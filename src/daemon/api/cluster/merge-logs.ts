@@ -1,7 +1,7 @@
 // Joins the logs of several tasks in the order of their timestamps. A line is passed on when no log can bring an earlier one any more, so
 // only a little of each log is in memory. A log that stays silent does not hold the others back for long.
 
-import type { Clock } from '../../../lib/clock.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { Limiter } from '../../../worker/docker/limiter.ts'
 
 export interface TimedLine {

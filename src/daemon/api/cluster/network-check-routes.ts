@@ -1,8 +1,8 @@
 // Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and rotating the keys of encrypted networks.
 
 import type { ProbeAnswer } from '../../../api/network-check.ts'
-import { sleep } from '../../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { checkResult, planCheck } from '../../../manager/control/networks/network-check.ts'
 import type { NetworkAccess } from '../access/network-access.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../http/call.ts'

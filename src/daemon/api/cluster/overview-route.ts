@@ -1,7 +1,7 @@
 // `GET /swarmd/overview`. A followed overview ends as soon as it may be stale, so that its reader never takes an old snapshot for live.
 
 import { isDeepStrictEqual } from 'node:util'
-import { sleep } from '../../../lib/clock.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { Overview } from '../../../manager/control/overview.ts'
 import { forbidden, rightsOf } from '../../../manager/rbac/rights-of.ts'
 import { wholeView } from '../../../manager/rbac/scoped-view.ts'

@@ -1,8 +1,8 @@
 // `/swarmd/rebalance`: moves tasks of services to the nodes where the scheduler would place them now.
 
 import { rebalanceRequestDecoder } from '../../../api/rebalance.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import {
   beginRebalance,
   planRebalance,

@@ -1,8 +1,8 @@
 // The details of `network inspect` on a worker, which has no store. It knows the networks of its containers from its data plane's records.
 
 import type { OverlayEndpoint, OverlayService } from '../../../api/data-plane.ts'
-import { compareText } from '../../../lib/compare-text.ts'
-import { groupBy } from '../../../lib/group-by.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { type NetworkDetails, portText, type ServiceInfo } from '../../../manager/control/networks/network-details.ts'
 import type { DesiredState } from '../../../overlay/records/desired-state.ts'
 

@@ -1,7 +1,7 @@
 // GET /events for a restricted caller: the events of the objects that he sees, and the starts and ends of his containers on all nodes.
 
-import { sleep } from '../../../lib/clock.ts'
-import { untilAborted } from '../../../lib/scope.ts'
+import { untilAborted } from '../../../lib/async/scope.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { encodeEvent, matchesEvent } from '../../../manager/control/events/events.ts'
 import { type OwnedEvent, shownEvent } from '../../../manager/control/events/shown-events.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'

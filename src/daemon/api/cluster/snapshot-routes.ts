@@ -1,7 +1,7 @@
 // GET /swarmd/snapshots: the earlier cluster states on this manager's disk, and their contents. This machine answers without a leader,
 // because the cluster may have lost its quorum.
 
-import { formatTime } from '../../../lib/clock.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { StoredSnapshot } from '../../../raft/raft-storage.ts'
 import type { DiskAccess } from '../access/disk-access.ts'

@@ -1,9 +1,9 @@
 // `GET /swarmd/status`: what is wrong now. It is the one request about the cluster that a manager answers without a leader.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
+import { inSlices } from '../../../lib/async/slices.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { printable } from '../../../lib/escape-units.ts'
-import { inSlices } from '../../../lib/slices.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { clusterStatus } from '../../../manager/problems/find-problems.ts'
 import { Onsets } from '../../../manager/problems/onsets.ts'
 import type { ProblemFacts } from '../../../manager/problems/problem.ts'

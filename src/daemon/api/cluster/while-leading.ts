@@ -1,7 +1,7 @@
 // Stops a followed log when its manager loses the lead. The workers then connect to another manager, so the log would stay silent.
 
-import type { Clock } from '../../../lib/clock.ts'
-import { Scope } from '../../../lib/scope.ts'
+import { Scope } from '../../../lib/async/scope.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { Call } from '../http/call.ts'
 

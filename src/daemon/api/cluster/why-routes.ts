@@ -2,7 +2,7 @@
 
 import { refusal } from '../../../api/validation/refusal.ts'
 import type { WhyKind } from '../../../api/why.ts'
-import { sleep } from '../../../lib/clock.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { needsMap, why } from '../../../manager/control/why/why.ts'
 import { whySubject } from '../../../manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../../manager/placement/cluster-map.ts'

@@ -5,8 +5,8 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
+import { RecentMap } from '../../../lib/collections/recent-map.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
-import { RecentMap } from '../../../lib/recent-map.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 
 /** A client asks at once, so only the execs of one outage have to be kept. */

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
-import { parseTime } from '../../../lib/clock.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'

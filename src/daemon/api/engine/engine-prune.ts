@@ -1,6 +1,6 @@
 // Prunes the engine's own networks, and spares this node's parts of cluster networks.
 
-import { parseTime } from '../../../lib/clock.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import { hasLabels, parseFilters } from '../../../manager/control/filters.ts'
 import { NETWORK_ID_KEY } from '../../../overlay/records/driver-options.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'

@@ -2,8 +2,8 @@
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { refusal } from '../../../api/validation/refusal.ts'
-import { sleep } from '../../../lib/clock.ts'
-import { untilAborted } from '../../../lib/scope.ts'
+import { untilAborted } from '../../../lib/async/scope.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { type ClusterEvent, encodeEvent, matchesEvent } from '../../../manager/control/events/events.ts'
 import { type Filters, parseFilters } from '../../../manager/control/filters.ts'
 import type { Engine } from '../../engine/engine.ts'

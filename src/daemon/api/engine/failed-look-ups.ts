@@ -4,7 +4,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
-import { printable } from '../../../lib/escape-units.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'

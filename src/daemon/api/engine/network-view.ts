@@ -2,7 +2,7 @@
 // driver, and internal networks and swarmd's own settings are left out.
 
 import { addressesHere } from '../../../api/publish-addresses.ts'
-import { parseAddress } from '../../../lib/cidr.ts'
+import { parseAddress } from '../../../lib/ip/cidr.ts'
 import { EGRESS_LINK_PREFIX, LINK_NAME_KEY } from '../../../overlay/driver/link-name.ts'
 import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'
 import type { HostModePort } from '../../../overlay/records/desired-state.ts'

@@ -3,8 +3,8 @@
 
 import type { Duplex } from 'node:stream'
 import type { Node } from '../../../api/objects.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { Engine } from '../../engine/engine.ts'
 

@@ -1,8 +1,8 @@
 // Parses `until` of prune requests as dockerd does: a Unix time, a date, or a Go duration before now.
 
 import { refusal } from '../../../api/validation/refusal.ts'
-import { parseTime } from '../../../lib/clock.ts'
 import { durationMs, hasDays } from '../../../lib/go-text/units.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 
 const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{2})?$/
 

@@ -1,5 +1,5 @@
 import { SECRET_VARIABLES_LABEL } from '../../../api/secret-variables.ts'
-import { SecretMask } from '../../../lib/secret-mask.ts'
+import { SecretMask } from '../../../lib/text/secret-mask.ts'
 import { HIDDEN } from '../../../manager/rbac/hidden-values.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 

@@ -2,8 +2,8 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { ManagerAddress } from '../../../api/dispatcher.ts'
-import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { PEER_MINOR, parseTarget, versionPrefix } from '../../engine/api-version.ts'
 import type { StateAccess } from '../access/state-access.ts'

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { httpStatus } from '../../../api/error-status.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
-import { shortMessage } from '../../../lib/short-message.ts'
+import { shortMessage } from '../../../lib/text/short-message.ts'
 import { MAX_BODY_BYTES, readBody } from './call.ts'
 
 export type Header = readonly [name: string, value: string]

@@ -1,8 +1,8 @@
 // Runs a route's handler in its place: on a manager whose state is current, or on the leader. Requests wait out an election.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
 import { errorCode } from '../../../lib/errors.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { type ManagerState, noLeader, notLeader, requireManager, unknownOutcome } from '../node-state.ts'
 import { asksForRetry, type Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'

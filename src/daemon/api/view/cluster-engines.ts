@@ -3,8 +3,8 @@
 
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
 import { type Target, versionPrefix } from '../../engine/api-version.ts'
 import { Engine } from '../../engine/engine.ts'

@@ -3,8 +3,8 @@
 
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
-import { type Clock, sleep } from '../../../lib/clock.ts'
-import { untilAborted } from '../../../lib/scope.ts'
+import { untilAborted } from '../../../lib/async/scope.ts'
+import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import { encodeEvent, matchesEvent } from '../../../manager/control/events/events.ts'
 import { equalsOne, parseFilters } from '../../../manager/control/filters.ts'
 import type { StoreEvent } from '../../../manager/store/types.ts'

@@ -1,7 +1,7 @@
 // Represents Go's values in templates. Docker's templates use typed Go structs, so an unknown field of a struct is an error, but a missing
 // key of a map is not, and a duration prints as "5s".
 
-import { compareText } from '../../compare-text.ts'
+import { compareText } from '../../text/compare-text.ts'
 import { formatDuration } from '../fmt.ts'
 
 /** A struct. It has a fixed set of fields, so a template that uses an unknown field fails. `fields` are in the order of the Go type. */

@@ -3,7 +3,7 @@
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
 import type { Node, Task } from '../../../api/objects.ts'
 import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
-import { parseTime } from '../../../lib/clock.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { volumeHolds } from '../../volumes/retirement.ts'

@@ -3,7 +3,7 @@
 
 import { kindOf } from '../../../api/kinds/kinds.ts'
 import type { Certificate, Node, ObjectKind, Release, Service, StoreObject, Volume } from '../../../api/objects.ts'
-import { formatTime, parseTime } from '../../../lib/clock.ts'
+import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'
 import { choicesAmong } from '../../volumes/choice-texts.ts'
 import { rivalsOf } from '../../volumes/lines.ts'

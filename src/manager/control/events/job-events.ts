@@ -1,7 +1,7 @@
 // The events of a job's runs. They have the type `service`, so that filters by service and the rules for stacks apply to them.
 
 import type { RunOutcome } from '../../../api/cron/records.ts'
-import { formatTime, parseTime } from '../../../lib/clock.ts'
+import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreEvent } from '../../store/types.ts'
 import type { ClusterEvent } from './events.ts'
 

@@ -12,7 +12,7 @@ import type {
 } from '../../../api/network-check.ts'
 import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../api/object-checks.ts'
 import type { Network, Node, Task } from '../../../api/objects.ts'
-import { compareText } from '../../../lib/compare-text.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { find, nameOf } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 

@@ -4,8 +4,8 @@
 import { holdsAddresses, isAttachment } from '../../../api/object-facts.ts'
 import { type Network, type Service, type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates, type PortConfig } from '../../../api/spec.ts'
-import { compareText } from '../../../lib/compare-text.ts'
-import { groupBy } from '../../../lib/group-by.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
 
 interface TaskInfo {

@@ -2,7 +2,7 @@
 
 import { holdsAddresses } from '../../../api/object-facts.ts'
 import type { AllocatedSubnet, Network } from '../../../api/objects.ts'
-import { addressCount, containsAddress, type IpAddress, parseAddress, parseCidr } from '../../../lib/cidr.ts'
+import { addressCount, containsAddress, type IpAddress, parseAddress, parseCidr } from '../../../lib/ip/cidr.ts'
 import { ordinaryReserved } from '../../addresses/address-pool.ts'
 import type { StoreView } from '../../store/types.ts'
 

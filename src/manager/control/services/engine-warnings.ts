@@ -2,7 +2,7 @@
 
 import type { Node } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { compareText } from '../../../lib/compare-text.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 

@@ -3,7 +3,7 @@
 import type { JobJson, RunJson, RunLogJson } from '../../../api/cron/json.ts'
 import type { JobRun } from '../../../api/cron/records.ts'
 import type { Service } from '../../../api/objects.ts'
-import { formatTime } from '../../../lib/clock.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem } from '../../cron/schedule-checks.ts'
 import { scheduleOf } from '../../cron/schedule-of.ts'
 import { hostname } from '../../diagnosis/why-history.ts'

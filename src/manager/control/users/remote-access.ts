@@ -14,8 +14,8 @@ import {
   nameProblem,
 } from '../../../api/remote-access.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
-import { formatTime, parseTime } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { createClientCertificate } from '../../ca/access-certificates.ts'
 import { certLifeMs } from '../../ca/create-cluster.ts'
 import { endOfAccess, forbidden } from '../../rbac/rights-of.ts'

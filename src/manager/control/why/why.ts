@@ -3,7 +3,7 @@
 
 import { type AuditRecord, isRollback, shortPath } from '../../../api/audit.ts'
 import type { WhyEventJson, WhyJson } from '../../../api/why.ts'
-import { printable } from '../../../lib/escape-units.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { compareRecords } from '../../audit/surplus.ts'
 import { newestEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
 import { awaitsNode } from '../../diagnosis/why-placement.ts'

@@ -11,9 +11,9 @@
 
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { duplexPair } from '../../../lib/duplex-pair.ts'
+import { Scope } from '../../../lib/async/scope.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { Scope } from '../../../lib/scope.ts'
+import { duplexPair } from '../../../lib/net/duplex-pair.ts'
 import { MAX_DIGESTS_BYTES } from './digests.ts'
 
 export const BLOCKS_FORMAT = 1

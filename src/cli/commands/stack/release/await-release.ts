@@ -2,9 +2,9 @@
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
 import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
-import { compareText } from '../../../../lib/compare-text.ts'
-import { printable } from '../../../../lib/escape-units.ts'
-import { shortMessage } from '../../../../lib/short-message.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
+import { printable } from '../../../../lib/text/escape-units.ts'
+import { shortMessage } from '../../../../lib/text/short-message.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'

@@ -3,8 +3,8 @@
 
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
 import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
-import { compareText } from '../../../../lib/compare-text.ts'
-import { printable } from '../../../../lib/escape-units.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
+import { printable } from '../../../../lib/text/escape-units.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'

@@ -2,8 +2,8 @@
 
 import type { ServiceJson } from '../../../../api/docker-json.ts'
 import type { ReleaseJson, ReleaseStepJson } from '../../../../api/releases/json.ts'
-import { compareText } from '../../../../lib/compare-text.ts'
-import { printable } from '../../../../lib/escape-units.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
+import { printable } from '../../../../lib/text/escape-units.ts'
 import { ServiceWait, type StackReading } from '../service-wait.ts'
 import { isLate } from './stack-releases.ts'
 

@@ -1,10 +1,10 @@
 // Waits for releases. The leader applies them and evaluates them, so this class only reads.
 
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
-import { sleep } from '../../../../lib/clock.ts'
+import { poll } from '../../../../lib/async/poll.ts'
 import { formatDuration } from '../../../../lib/go-text/fmt.ts'
-import { NoProgressTimer, noProgressText } from '../../../../lib/no-progress.ts'
-import { poll } from '../../../../lib/poll.ts'
+import { sleep } from '../../../../lib/time/clock.ts'
+import { NoProgressTimer, noProgressText } from '../../../../lib/time/no-progress.ts'
 import type { Context } from '../../../command.ts'
 import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'

@@ -4,8 +4,8 @@
 
 import { type BigIntStats, existsSync, type FSWatcher, lstatSync, readdirSync, watch } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { type Clock, sleep } from '../../../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { pathBelow } from './path-patterns.ts'
 

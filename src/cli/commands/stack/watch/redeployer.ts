@@ -2,8 +2,8 @@
 // very task that the change repairs.
 
 import type { ServiceJson } from '../../../../api/docker-json.ts'
-import { writeExactJson } from '../../../../lib/exact-json.ts'
-import type { Scope } from '../../../../lib/scope.ts'
+import type { Scope } from '../../../../lib/async/scope.ts'
+import { writeExactJson } from '../../../../lib/encoding/exact-json.ts'
 import { scopedName } from '../../../compose/names.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { stackServices } from '../stack-objects.ts'

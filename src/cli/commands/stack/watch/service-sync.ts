@@ -1,9 +1,9 @@
 // Keeps the containers of one service up to date with its journal. Each container goes at its own pace, so a slow node holds up no other.
 
-import { backoffMs } from '../../../../lib/backoff.ts'
-import type { Clock } from '../../../../lib/clock.ts'
-import { groupBy } from '../../../../lib/group-by.ts'
-import type { Scope } from '../../../../lib/scope.ts'
+import { backoffMs } from '../../../../lib/async/backoff.ts'
+import type { Scope } from '../../../../lib/async/scope.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
+import type { Clock } from '../../../../lib/time/clock.ts'
 import type { WatchExec } from '../../../compose/load-watch.ts'
 import type { StartedTask } from './stack-tasks.ts'
 import { readBatch, requireSyncSize, type SyncBatch } from './sync-batch.ts'

@@ -3,8 +3,8 @@
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
 import { isTerminal } from '../../../../api/spec.ts'
-import { parseTime, sleep } from '../../../../lib/clock.ts'
-import type { Scope } from '../../../../lib/scope.ts'
+import type { Scope } from '../../../../lib/async/scope.ts'
+import { parseTime, sleep } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { orUndefined } from '../../../docker/client.ts'

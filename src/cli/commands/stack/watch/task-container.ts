@@ -2,8 +2,8 @@
 
 import { addAbortSignal } from 'node:stream'
 import { LIMITS } from '../../../../api/limits.ts'
-import { readStreamStart } from '../../../../lib/read-file.ts'
-import { readTar } from '../../../../lib/read-tar.ts'
+import { readTar } from '../../../../lib/encoding/read-tar.ts'
+import { readStreamStart } from '../../../../lib/files/read-file.ts'
 import type { WatchExec } from '../../../compose/load-watch.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { orUndefined } from '../../../docker/client.ts'

@@ -1,7 +1,7 @@
 // Decides what a changed file means for each service.
 
 import { posix } from 'node:path'
-import { groupBy } from '../../../../lib/group-by.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
 import type { WatchAction, WatchExec } from '../../../compose/load-watch.ts'
 import type { FileChange } from './file-watcher.ts'
 import { type PathPatterns, pathBelow } from './path-patterns.ts'

@@ -1,8 +1,8 @@
 // `swarmctl swarm import` moves a cluster from Docker's Swarm mode to swarmd, and back.
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
-import { writeFileDurably } from '../../../../lib/durable-file.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
+import { writeFileDurably } from '../../../../lib/files/durable-file.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import type { Command, Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'

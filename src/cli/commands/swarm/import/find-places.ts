@@ -3,8 +3,8 @@
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
-import { parseTime } from '../../../../lib/clock.ts'
-import { groupBy } from '../../../../lib/group-by.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
+import { parseTime } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { hasVolumePerSlot, hostsOf, isReplicated, localData, type Places, replicasOf } from './places.ts'

@@ -1,6 +1,6 @@
 // Converts the API's JSON to YAML and back, without losing fields or digits of 64-bit numbers.
 
-import { exactInteger, parseExactJson } from '../../../../lib/exact-json.ts'
+import { exactInteger, parseExactJson } from '../../../../lib/encoding/exact-json.ts'
 import { ComposeError, type Node } from '../../../compose/node.ts'
 import type { YamlMap, YamlValue } from '../../../compose/write-yaml.ts'
 

@@ -3,7 +3,7 @@
 
 import type { Placement, ServiceSpec } from '../../../../api/spec.ts'
 import { parseConstraint } from '../../../../api/validation/constraint.ts'
-import { groupBy } from '../../../../lib/group-by.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { hasVolumePerSlot, hostsOf, replicasOf, type SlotPlaces } from './places.ts'
 
 export type Pin =

@@ -3,7 +3,7 @@
 
 import type { NodeJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { SecretSpec } from '../../../../api/spec.ts'
-import { sleep } from '../../../../lib/clock.ts'
+import { sleep } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import { type ApiClient, DaemonError } from '../../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../../docker/cluster-view.ts'

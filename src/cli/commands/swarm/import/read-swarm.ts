@@ -11,7 +11,7 @@ import type {
 import { PROXY_SERVICE } from '../../../../api/routes/route.ts'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { WantedNetwork } from '../../../../api/stack-plan.ts'
-import { groupBy } from '../../../../lib/group-by.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { orUndefined } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'

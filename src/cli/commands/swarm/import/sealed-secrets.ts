@@ -1,7 +1,7 @@
 // Encrypts the contents of all secrets with a passphrase. The import file contains the result as the text of an age
 // file.
 
-import { openAgeFile, sealWithPassphrase, toAgeText } from '../../../../lib/age-file.ts'
+import { openAgeFile, sealWithPassphrase, toAgeText } from '../../../../lib/crypto/age-file.ts'
 import { CodedError, errorMessage } from '../../../../lib/errors.ts'
 import { CliError } from '../../../line/cli-error.ts'
 

@@ -3,7 +3,7 @@
 
 import type { ConfigReference, SecretReference, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { WantedNetwork, WantedService } from '../../../../api/stack-plan.ts'
-import { compareText } from '../../../../lib/compare-text.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { NetworkCreate } from '../../../compose/convert-objects.ts'
 import type { DesiredStack } from '../../stack/desired-stack.ts'
 import type { SwarmFile } from './swarm-file.ts'

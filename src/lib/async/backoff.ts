@@ -1,0 +1,21 @@
+// Delays that grow with each failure, up to a limit.
+
+import type { Random } from '../random.ts'
+
+/** Delays in milliseconds. */
+export interface Backoff {
+  readonly first: number
+  readonly max: number
+  /** the factor from one delay to the next; 2 by default */
+  readonly growth?: number
+}
+
+/** @param retries how many delays came before this one */
+export function backoffMs({ first, max, growth = 2 }: Backoff, retries: number): number {
+  return Math.min(max, first * growth ** retries)
+}
+
+/** From half of the delay up to all of it, so that those who have failed together do not try again together. */
+export function jitteredMs(delayMs: number, random: Random): number {
+  return delayMs * (0.5 + random.float() / 2)
+}

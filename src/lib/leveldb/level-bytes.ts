@@ -1,0 +1,76 @@
+// What all files of LevelDB share: their names, numbers of variable length, and checksums.
+
+import { crc32c } from '../encoding/crc32c.ts'
+import { CodedError } from '../errors.ts'
+
+/** One version of a key; the highest `sequence` counts. */
+export interface LevelVersion {
+  readonly key: string
+  readonly sequence: number
+  /** undefined if the key was deleted */
+  readonly value: Uint8Array | undefined
+}
+
+const CHECKSUM_MASK = 0xa282ead8
+
+/** Reads the fields of a record in order. Every method throws LEVEL_MALFORMED at the end of the bytes. */
+export class LevelBytes {
+  readonly #bytes: Buffer
+  #at = 0
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes
+  }
+
+  get hasMore(): boolean {
+    return this.#at < this.#bytes.length
+  }
+
+  take(count: number): Buffer {
+    if (this.#at + count > this.#bytes.length) throw malformedLevel()
+    this.#at += count
+    return this.#bytes.subarray(this.#at - count, this.#at)
+  }
+
+  byte(): number {
+    const byte = this.#bytes[this.#at++]
+    if (byte === undefined) throw malformedLevel()
+    return byte
+  }
+
+  varint(): number {
+    let value = 0
+    for (let factor = 1; factor < 2 ** 64; factor *= 128) {
+      const byte = this.byte()
+      value += (byte & 127) * factor
+      if (byte < 128) return value
+    }
+    throw malformedLevel()
+  }
+
+  /** bytes that follow their length */
+  sized(): Buffer {
+    return this.take(this.varint())
+  }
+}
+
+export function malformedLevel(): CodedError {
+  return new CodedError('LEVEL_MALFORMED', 'malformed record of LevelDB')
+}
+
+export function levelChecksum(bytes: Uint8Array): number {
+  const crc = crc32c(bytes)
+  return (((crc >>> 15) | (crc << 17)) + CHECKSUM_MASK) >>> 0
+}
+
+export function levelName(number: number, kind: 'log' | 'ldb'): string {
+  return `${String(number).padStart(6, '0')}.${kind}`
+}
+
+/** The numbers of the write-ahead logs or tables among `names`, rising. */
+export function levelNumbers(names: readonly string[], kind: 'log' | 'ldb'): readonly number[] {
+  return names
+    .filter((name) => name === levelName(Number.parseInt(name, 10), kind))
+    .map((name) => Number.parseInt(name, 10))
+    .sort((a, b) => a - b)
+}

@@ -1,0 +1,96 @@
+// Notes, in a file beside a LevelDB directory, how far its write-ahead log is synced. A log that ends before this mark has lost
+// acknowledged writes; without the mark, it would look like a log whose last write a crash has interrupted.
+//
+// The mark is written after the log's sync and has no sync of its own. So it may be behind after a power cut, but it is never ahead.
+
+import { closeSync, constants, openSync, readdirSync, readSync, statSync } from 'node:fs'
+import { type FileHandle, open, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Mutex } from '../async/mutex.ts'
+import { crc32c } from '../encoding/crc32c.ts'
+import { levelName, levelNumbers } from './level-bytes.ts'
+
+export interface SyncedPosition {
+  /** number of the write-ahead log */
+  readonly log: number
+  readonly sizeBytes: number
+  /** the checksum with which that log begins; it tells the log from an earlier one under its name */
+  readonly head: number
+}
+
+const FORMAT = 1
+/** All marks have one size, so that each overwrites the last within one sector. */
+const MARK_BYTES = 128
+
+export function levelMarkPath(directory: string): string {
+  return `${directory}.synced`
+}
+
+export class LevelMark {
+  readonly #directory: string
+  readonly #owner: string
+  readonly #mutex = new Mutex()
+  #file: FileHandle | undefined
+  #last: SyncedPosition | undefined
+
+  /** @param owner the mark of another owner is ignored; at most 64 characters */
+  constructor(directory: string, owner: string) {
+    this.#directory = directory
+    this.#owner = owner
+  }
+
+  /** undefined if there is no valid mark, as in the data of versions that wrote none */
+  async read(): Promise<SyncedPosition | undefined> {
+    const text = await readFile(levelMarkPath(this.#directory), 'latin1').catch(() => '')
+    const [, log, sizeBytes, head] = text.split(' ')
+    const position = { log: Number(log), sizeBytes: Number(sizeBytes), head: Number(head) }
+    return text.slice(0, MARK_BYTES) === this.#encode(position) ? position : undefined
+  }
+
+  /** Call this after a synced write, before the next write begins. Errors are ignored, because an older mark is still true. */
+  advance(): void {
+    const position = this.#endOfLog()
+    if (!position) return
+    this.#last = position
+    const write = async (): Promise<void> => {
+      this.#file ??= await open(levelMarkPath(this.#directory), constants.O_WRONLY | constants.O_CREAT, 0o600)
+      await this.#file.write(this.#encode(position), 0, 'latin1')
+    }
+    this.#mutex.run(write).catch(() => {})
+  }
+
+  async close(): Promise<void> {
+    await this.#mutex.idle()
+    const file = this.#file
+    this.#file = undefined
+    await file?.datasync().catch(() => {})
+    await file?.close()
+  }
+
+  /** The kernel answers these calls from memory; waiting for the thread pool would delay each write by two turns of the event loop. */
+  #endOfLog(): SyncedPosition | undefined {
+    try {
+      const log = levelNumbers(readdirSync(this.#directory), 'log').at(-1) ?? 0
+      const path = join(this.#directory, levelName(log, 'log'))
+      return { log, sizeBytes: statSync(path).size, head: log === this.#last?.log ? this.#last.head : headOf(path) }
+    } catch {
+      return undefined
+    }
+  }
+
+  #encode({ log, sizeBytes, head }: SyncedPosition): string {
+    const line = `${FORMAT} ${log} ${sizeBytes} ${head} ${this.#owner}`
+    return `${`${line} ${crc32c(Buffer.from(line))}`.padEnd(MARK_BYTES - 1)}\n`
+  }
+}
+
+function headOf(path: string): number {
+  const head = Buffer.alloc(4)
+  const file = openSync(path, 'r')
+  try {
+    readSync(file, head)
+  } finally {
+    closeSync(file)
+  }
+  return head.readUInt32LE()
+}

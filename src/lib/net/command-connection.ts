@@ -1,0 +1,103 @@
+// A connection whose other end is a program, such as `ssh`. Written data goes to the program's standard input, and read data comes from its
+// standard output.
+
+import { type ChildProcessByStdio, spawn } from 'node:child_process'
+import type { Socket } from 'node:net'
+import { Duplex, type Readable, type Writable } from 'node:stream'
+import { CodedError, errorCode } from '../errors.ts'
+
+const MAX_COMPLAINT_CHARACTERS = 4096
+
+export class CommandConnection extends Duplex {
+  readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
+  #complaint = ''
+
+  /**
+   * If the program cannot be started or its exit code is not 0, the connection fails with COMMAND_FAILED. The error's
+   * message contains the program's standard error.
+   * @param advice text for the error message: what the user should check
+   */
+  constructor(program: string, words: readonly string[], advice: string) {
+    super({ allowHalfOpen: true })
+    // The program runs in its own session, as with the docker CLI. So Ctrl-C in the terminal reaches only this process,
+    // which may still need the connection.
+    const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'pipe'], detached: true })
+    this.#child = child
+    const fail = (why: string) => {
+      const text = this.#complaint.trim()
+      const command = `command [${[program, ...words].join(' ')}]`
+      this.destroy(new CodedError('COMMAND_FAILED', `${command} ${why}, ${advice}: stderr=${text}`))
+    }
+    child.on('error', (error) => {
+      const isAbsent = errorCode(error) === 'ENOENT'
+      fail(isAbsent ? 'could not be started: executable file not found in $PATH' : `failed: ${error.message}`)
+    })
+    // An error here means that the program has ended without reading its input. It is ignored, because the program's
+    // exit code says why.
+    child.stdin.on('error', () => {})
+    child.stderr.on('data', (chunk: Buffer) => {
+      this.#complaint = `${this.#complaint}${chunk.toString()}`.slice(-MAX_COMPLAINT_CHARACTERS)
+    })
+    child.stdout.on('data', (chunk: Buffer) => {
+      if (!this.push(chunk)) child.stdout.pause()
+    })
+    child.on('close', (code, signal) => {
+      if (this.destroyed) return
+      if (code === 0) this.push(null)
+      else fail(`has exited with ${signal ? `signal ${signal}` : `exit status ${code}`}`)
+    })
+    process.once('exit', this.#kill)
+  }
+
+  readonly #kill = (): void => void this.#child.kill()
+
+  override _read(): void {
+    this.#child.stdout.resume()
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+    this.#child.stdin.write(chunk, () => done())
+  }
+
+  override _final(done: () => void): void {
+    this.#child.stdin.end(() => done())
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    process.off('exit', this.#kill)
+    this.#kill()
+    done(error)
+  }
+
+  // An HTTP agent calls the following methods as on a socket. For example, it calls `unref` on an idle connection, so
+  // that this connection does not keep the process alive.
+
+  ref(): this {
+    this.#child.ref()
+    for (const pipe of this.#pipes()) pipe.ref()
+    return this
+  }
+
+  unref(): this {
+    this.#child.unref()
+    for (const pipe of this.#pipes()) pipe.unref()
+    return this
+  }
+
+  setKeepAlive(): this {
+    return this
+  }
+
+  setNoDelay(): this {
+    return this
+  }
+
+  setTimeout(): this {
+    return this
+  }
+
+  #pipes(): readonly Socket[] {
+    const { stdin, stdout, stderr } = this.#child
+    return [stdin, stdout, stderr] as unknown as readonly Socket[]
+  }
+}

@@ -1,0 +1,26 @@
+// Ends the wait of a command when nothing changes any more. Waits for known causes end sooner; this one is for all others.
+
+import { formatDuration } from '../go-text/fmt.ts'
+
+/** Longer than the pull of a large image, during which the cluster shows no change. */
+export const NO_PROGRESS_MS = 30 * 60_000
+
+export class NoProgressTimer {
+  #state: string | undefined
+  #sinceMs = 0
+
+  /** @param state anything that changes with each progress @returns how long it has been the same */
+  lastedMs(state: string, nowMs: number): number {
+    if (state !== this.#state) this.#sinceMs = nowMs
+    this.#state = state
+    return nowMs - this.#sinceMs
+  }
+}
+
+export function noProgressText(limitMs: number): string {
+  return `nothing has changed for ${limitText(limitMs)}`
+}
+
+export function limitText(limitMs: number): string {
+  return formatDuration(Math.round(limitMs / 1e3) * 1e9)
+}
