@@ -5,7 +5,7 @@ import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { EventFilters } from '../worker/docker/engine-client.ts'
-import { enginesSwarmProblem, refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
+import { enginesSwarmProblem, refuseEnginesSwarm } from './api/cluster/swarm/swarm-routes.ts'
 import type { Engine } from './engine/engine.ts'
 import { asObject } from './engine/engine-json.ts'
 

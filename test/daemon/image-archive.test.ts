@@ -3,9 +3,9 @@
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
-import { planArchive, rewriteArchive } from '../../src/daemon/api/cluster/image-archive.ts'
-import { imageContents } from '../../src/daemon/api/cluster/image-contents.ts'
-import { variantFor } from '../../src/daemon/api/cluster/image-platform.ts'
+import { planArchive, rewriteArchive } from '../../src/daemon/api/cluster/images/image-archive.ts'
+import { imageContents } from '../../src/daemon/api/cluster/images/image-contents.ts'
+import { variantFor } from '../../src/daemon/api/cluster/images/image-platform.ts'
 import { indexedArchive } from '../support/image-archives.ts'
 
 const { archive, id } = indexedArchive('shop:1', [

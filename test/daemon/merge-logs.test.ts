@@ -1,7 +1,7 @@
 // The logs of several tasks in the order of time, on a virtual clock.
 
 import t from 'tap'
-import { type Log, type MergeOptions, mergeLogs, type TimedLine } from '../../src/daemon/api/cluster/merge-logs.ts'
+import { type Log, type MergeOptions, mergeLogs, type TimedLine } from '../../src/daemon/api/cluster/logs/merge-logs.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'

@@ -17,11 +17,11 @@ const TEXT = /'((?:[^'\\\n]|\\.)*)'|`((?:[^`\\]|\\.)*)`/g
 /** How many texts of a file have a lossy command with no other step before it. A new one needs a reason here. */
 const EXCUSED: Readonly<Record<string, number>> = {
   // Docker's words
-  'daemon/api/cluster/retirement-routes.ts': 1,
+  'daemon/api/cluster/swarm/retirement-routes.ts': 1,
   'manager/control/cluster/cluster.ts': 2,
   // names of flags
   'cli/commands/swarm/commands.ts': 1,
-  'daemon/api/cluster/swarm-routes.ts': 1,
+  'daemon/api/cluster/swarm/swarm-routes.ts': 1,
   // the last parts of advice that is put together, as the next test does
   'api/retirement.ts': 1,
   'manager/control/volumes/volume-maintenance.ts': 1,

@@ -146,7 +146,7 @@ export class DataCommands {
     )
   }
 
-  /** Follows daemon/api/cluster/retirement-routes.ts: without force, it waits while all holds pass by themselves. */
+  /** Follows daemon/api/cluster/swarm/retirement-routes.ts: without force, it waits while all holds pass by themselves. */
   leave(machine: SimMachine, isForced: boolean): Operation {
     const nodeId = machine.files?.nodeId ?? ''
     return this.command(`swarm leave${isForced ? ' --force' : ''}`, machine.host, async ({ view, clock }) => {

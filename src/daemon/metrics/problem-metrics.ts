@@ -3,7 +3,7 @@
 import type { Steps } from '../../lib/async/slices.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { findProblems } from '../../manager/problems/find-problems.ts'
-import { problemFacts } from '../api/cluster/status-routes.ts'
+import { problemFacts } from '../api/cluster/status/status-routes.ts'
 import { currentView, type Metric, type Reading, type Scrape } from './metric.ts'
 
 export const PROBLEM_METRICS: readonly Metric[] = [

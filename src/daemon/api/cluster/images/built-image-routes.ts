@@ -1,0 +1,145 @@
+// The requests of `stack deploy --build`, below `/swarmd/stacks/{name}/images`. swarmctl offers an image, uploads the layers that this
+// manager lacks, and lets the manager push it to the nodes. A deployer uses no image and no layer that another stack has brought.
+
+import { LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
+import { type BuiltImage, builtPrefix, parseBuiltImage, variantNames } from '../../../../api/images/built-image.ts'
+import { fingerprint } from '../../../../api/images/image-content.ts'
+import type { BuildPlatformsJson, OfferAnswer } from '../../../../api/images/json.ts'
+import { LIMITS } from '../../../../api/limits.ts'
+import type { Node } from '../../../../api/objects.ts'
+import { sees } from '../../../../api/rbac/rights.ts'
+import { isImageReference } from '../../../../api/validation/image-reference.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
+import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
+import { forbidden } from '../../../../manager/rbac/rights-of.ts'
+import { platformArchitecture } from '../../../../manager/tasks/architecture.ts'
+import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
+import type { StreamAccess } from '../../access/stream-access.ts'
+import { type EngineImage, engineImage } from '../../engine/engine-image.ts'
+import { commonLayers, completeImages, loadImage, NOT_LOADED, tagImage } from '../../engine/image-store.ts'
+import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import type { ManagerState } from '../../node-state.ts'
+import type { ServerContext } from '../../server-context.ts'
+import { imageSource } from './image-copy.ts'
+import { canRun, isNative } from './image-platform.ts'
+import { deliver } from './image-push.ts'
+import { checkedArchive } from './image-upload.ts'
+
+type Server = ServerContext<StreamAccess>
+type Handler = (server: Server, call: Call, state: ManagerState) => Promise<void>
+
+export function builtImageRoutes(server: Server): readonly Route[] {
+  const route = (name: Pick<Route, 'method' | 'path' | 'recorded' | 'streamsBody'>, handle: Handler): Route => ({
+    place: 'manager',
+    ...name,
+    action: 'deploy',
+    object: 'stack',
+    handle: async (call, state) => {
+      if (!sees(call.rights, call.id)) throw forbidden('stack', `the stack ${call.id} is not one of yours`)
+      requireLevel(state.view.cluster(), LEVELS.builtImages, '--build', 'FEATURE_LEVEL')
+      await handle(server, call, state)
+    },
+  })
+  return [
+    route({ method: 'GET', path: '/swarmd/stacks/{id}/images/platforms' }, platforms),
+    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/offer', recorded: false }, offer),
+    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/load', streamsBody: true }, load),
+    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/push' }, push),
+  ]
+}
+
+async function platforms(_server: Server, call: Call, state: ManagerState): Promise<void> {
+  const names = state.view
+    .list('node')
+    .filter(takesTasks)
+    .flatMap(({ description: { Platform } }) =>
+      Platform?.OS && Platform.Architecture ? [`${Platform.OS}/${platformArchitecture(Platform.Architecture)}`] : [],
+    )
+  const Platforms = [...groupBy(names, (name) => name)]
+    .sort(([one, ones], [other, others]) => others.length - ones.length || compareText(one, other))
+    .map(([name]) => name)
+  sendJson(call, 200, { Platforms } satisfies BuildPlatformsJson)
+}
+
+async function offer(server: Server, call: Call): Promise<void> {
+  const { name, promised } = namedVariant(call)
+  const answer = (Present: boolean, Common = 0): void => sendJson(call, 200, { Present, Common } satisfies OfferAnswer)
+  if (fits(await engineImage(server.engine, name), promised)) return answer(true)
+  const others: EngineImage[] = []
+  for await (const image of usableImages(server, call)) {
+    // This engine has built the image, or another service has the same one.
+    if (fits(image, promised)) {
+      await tagImage(server.engine, image.id, name)
+      return answer(true)
+    }
+    others.push(image)
+  }
+  const layers = asList(asObject(parseJson(call.body.toString())).Layers).map(asText)
+  answer(false, await commonLayers(others, layers))
+}
+
+async function load(server: Server, call: Call): Promise<void> {
+  const { name, promised } = namedVariant(call)
+  const archive = checkedArchive(call.request, {
+    fingerprint: promised,
+    common: (layers) => commonLayers(usableImages(server, call), layers),
+    isTrusted: call.rights.role === 'admin',
+    maxBytes: LIMITS.builtImageBytes,
+  })
+  const [id = ''] = await loadImage(server.engine, archive).catch((error: unknown) => {
+    throw errorCode(error) === NOT_LOADED ? new CodedError('CONFLICT', errorMessage(error)) : error
+  })
+  // The engine's reading of the configuration counts: Go finds a field in any spelling of its name.
+  const loaded = id === '' ? undefined : await engineImage(server.engine, id)
+  if (!fits(loaded, promised)) throw new CodedError('CONFLICT', `the engine did not make ${name} of the upload`)
+  await tagImage(server.engine, loaded.id, name)
+  sendEmpty(call, 204)
+}
+
+/** Nodes that are down, drained or of another platform are left out. They ask for the image if they ever get a task of it. */
+async function push(server: Server, call: Call, { view }: ManagerState): Promise<void> {
+  const { name, built } = namedImage(call)
+  const sources = await Promise.all(
+    variantNames(built).map(async (variant) => {
+      const image = await engineImage(server.engine, variant)
+      if (!image) throw new CodedError('NO_SUCH_OBJECT', `No such image: ${variant}`)
+      return imageSource(server.engine, image, name)
+    }),
+  )
+  const nodes = view.list('node').filter((node) => takesTasks(node) && node.status.state === 'ready')
+  const deliveries = nodes.flatMap((node) => {
+    const platform = node.description.Platform ?? {}
+    const source =
+      sources.find(({ image }) => isNative(image, platform)) ?? sources.find(({ image }) => canRun(image, platform))
+    return source ? [{ node, source }] : []
+  })
+  await deliver(server, call, deliveries)
+}
+
+function namedImage(call: Call): { readonly name: string; readonly built: BuiltImage } {
+  const name = parameter(call, 'name')
+  const prefix = builtPrefix(call.id)
+  const built = isImageReference(name) && name.startsWith(prefix) ? parseBuiltImage(name) : undefined
+  if (built) return { name, built }
+  throw refusal(`invalid name of a built image: it must be ${prefix}SERVICE:FINGERPRINT`)
+}
+
+function namedVariant(call: Call): { readonly name: string; readonly promised: string } {
+  const { name, built } = namedImage(call)
+  const [promised = '', ...more] = built.fingerprints
+  if (more.length > 0) throw refusal('invalid name of a built image: each platform is sent by itself')
+  return { name, promised }
+}
+
+function usableImages({ engine }: Server, { rights, id }: Call): AsyncIterable<EngineImage> {
+  return completeImages(engine, rights.role === 'admin' ? '' : builtPrefix(id))
+}
+
+function fits(image: EngineImage | undefined, promised: string): image is EngineImage {
+  return image !== undefined && image.isComplete !== false && fingerprint(image) === promised
+}
+
+const takesTasks = ({ spec }: Node): boolean => spec.Availability !== 'drain'

@@ -1,0 +1,138 @@
+// Finds out what a `docker save` archive of one image contains: for which platforms it is complete, and which files belong to each.
+
+import { posix } from 'node:path'
+import type { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { extract } from 'tar-stream'
+import { type ImageContent, imageContent } from '../../../../api/images/image-content.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../../engine/engine-json.ts'
+
+export interface ArchiveFile {
+  readonly path: string
+  readonly sizeBytes: number
+}
+
+/** The image for one platform. */
+export interface ImageVariant extends ImageContent {
+  readonly configFile: ArchiveFile
+  /** one for each of `layers`; a layer that occurs twice has the same file */
+  readonly layerFiles: readonly ArchiveFile[]
+}
+
+export interface ImageContents {
+  /** Whether the archive's index.json leads to the image, as it does from containerd's store. */
+  readonly isIndexed: boolean
+  readonly variants: readonly ImageVariant[]
+}
+
+interface Listing {
+  readonly sizes: Map<string, number>
+  readonly links: Map<string, string>
+  /** the files that are JSON */
+  readonly documents: Map<string, unknown>
+}
+
+/** The largest manifest that registries accept. */
+const MAX_DOCUMENT_BYTES = 4 * 1024 * 1024
+const MAX_DOCUMENTS_BYTES = 64 * 1024 * 1024
+
+/**
+ * Reads the whole archive of the image that has this id on the exporting engine.
+ * @throws {CodedError} if the archive has no complete image
+ */
+export async function imageContents(archive: Readable, id: string): Promise<ImageContents> {
+  return contentsOf(await listFiles(archive), id)
+}
+
+/** What `listedContents` needs to know of an archive, so that the archive can stay on its node. */
+export async function listingText(archive: Readable): Promise<string> {
+  const { sizes, links, documents } = await listFiles(archive)
+  return JSON.stringify([[...sizes], [...links], [...documents]])
+}
+
+/** As `imageContents`. @param text another node's `listingText` */
+export function listedContents(text: string, id: string): ImageContents {
+  const [sizes, links, documents] = asList(parseJson(text))
+  const mapOf = <T>(entries: unknown, read: (value: unknown) => T): Map<string, T> =>
+    new Map(
+      asList(entries)
+        .map(asList)
+        .map(([path, value]) => [asText(path), read(value)]),
+    )
+  return contentsOf(
+    { sizes: mapOf(sizes, Number), links: mapOf(links, asText), documents: mapOf(documents, (one) => one) },
+    id,
+  )
+}
+
+function contentsOf(listing: Listing, id: string): ImageContents {
+  const isIndexed = digestsIn(asObject(listing.documents.get('index.json')).manifests).includes(id)
+  const { Config, Layers } = asObject(asList(listing.documents.get('manifest.json'))[0])
+  const variants = isIndexed
+    ? manifestsBelow(listing, id).flatMap(({ config, layers }) =>
+        variantOf(listing, blobPath(asText(asObject(config).digest)), digestsIn(layers).map(blobPath)),
+      )
+    : variantOf(listing, asText(Config), asList(Layers).map(asText))
+  if (variants.length > 0) return { isIndexed, variants }
+  // containerd's store does not fetch a layer that it has unpacked already, even if it has the layer only in another compression.
+  throw new CodedError(
+    'UNKNOWN',
+    "this machine's engine does not export all layers of the image: `docker save` lacks some too",
+  )
+}
+
+export function blobPath(digest: string): string {
+  return `blobs/${digest.replace(':', '/')}`
+}
+
+function digestsIn(descriptors: unknown): readonly string[] {
+  return asList(descriptors).map((descriptor) => asText(asObject(descriptor).digest))
+}
+
+function manifestsBelow({ documents }: Listing, root: string): readonly JsonObject[] {
+  const documentOf = (digest: string): JsonObject => asObject(documents.get(blobPath(digest)))
+  const digests = new Set([root])
+  for (const digest of digests) for (const child of digestsIn(documentOf(digest).manifests)) digests.add(child)
+  return [...digests].map(documentOf).filter(({ config }) => config !== undefined)
+}
+
+/** Empty if a file is missing, and for the attestations that a builder stores beside the platforms. */
+function variantOf(listing: Listing, configPath: string, layerPaths: readonly string[]): readonly ImageVariant[] {
+  const fileOf = (name: string): readonly ArchiveFile[] => {
+    const path = listing.links.get(name) ?? name
+    const sizeBytes = listing.sizes.get(path)
+    return sizeBytes === undefined ? [] : [{ path, sizeBytes }]
+  }
+  const config = asObject(listing.documents.get(configPath))
+  const content = imageContent(config)
+  const [configFile] = fileOf(configPath)
+  const layerFiles = layerPaths.flatMap(fileOf)
+  const isImage = config.rootfs !== undefined && content.architecture !== 'unknown'
+  const isWhole = layerFiles.length === layerPaths.length && layerFiles.length === content.layers.length
+  return configFile && isImage && isWhole ? [{ ...content, configFile, layerFiles }] : []
+}
+
+async function listFiles(archive: Readable): Promise<Listing> {
+  const listing: Listing = { sizes: new Map(), links: new Map(), documents: new Map() }
+  const entries = extract()
+  let keptBytes = 0
+  entries.on('entry', ({ name, type, size = 0, linkname }, body, next) => {
+    if (type === 'symlink') listing.links.set(name, posix.join(posix.dirname(name), linkname ?? ''))
+    if (type === 'file') listing.sizes.set(name, size)
+    const chunks: Buffer[] = []
+    body.on('data', (chunk: Buffer) => size <= MAX_DOCUMENT_BYTES && chunks.push(chunk))
+    body.on('end', () => {
+      const bytes = Buffer.concat(chunks)
+      if (!/^\s*[[{]/.test(bytes.toString('latin1', 0, 64))) return next()
+      keptBytes += size
+      if (keptBytes > MAX_DOCUMENTS_BYTES) {
+        return next(new CodedError('UNKNOWN', `the image has more than ${MAX_DOCUMENTS_BYTES} bytes of manifests`))
+      }
+      listing.documents.set(name, parseJson(bytes.toString('utf8')))
+      next()
+    })
+  })
+  await pipeline(archive, entries)
+  return listing
+}

@@ -1,0 +1,114 @@
+// Copies an image from one engine to another, without the layers that the other has. The image gets its name there only when it is
+// complete, and the same as the original.
+
+import { parseBuiltImage } from '../../../../api/images/built-image.ts'
+import { fingerprint, type ImageContent } from '../../../../api/images/image-content.ts'
+import type { PushLine } from '../../../../api/images/json.ts'
+import type { Platform } from '../../../../api/spec.ts'
+import { CodedError, errorCode } from '../../../../lib/errors.ts'
+import type { Engine } from '../../../engine/engine.ts'
+import { type EngineImage, engineImage, isSameImage } from '../../engine/engine-image.ts'
+import { commonLayers, completeImages, loadImage, NOT_LOADED, saveImage, tagImage } from '../../engine/image-store.ts'
+import { type ArchivePlan, planArchive, planBareArchive, rewriteArchive } from './image-archive.ts'
+import { type ImageContents, type ImageVariant, imageContents } from './image-contents.ts'
+import { isNative, variantFor } from './image-platform.ts'
+
+export interface ImageSource {
+  readonly image: EngineImage
+  /** the name that the copy gets */
+  readonly name: string
+  /** Only configuration and layers may pass, because the sender is not trusted. A built image always travels like this. */
+  readonly isBare?: boolean
+  /** reads the image at the first call */
+  readonly contents: () => Promise<ImageContents>
+  /** Loads the planned archive into the engine. @returns as `loadImage` */
+  readonly send: (plan: ArchivePlan, to: Engine, onBytes: (count: number) => void) => Promise<readonly string[]>
+}
+
+export function imageSource(engine: Engine, image: EngineImage, name: string): ImageSource {
+  const saved = savedName(image, name)
+  let read: Promise<ImageContents> | undefined
+  const contents = (): Promise<ImageContents> => {
+    read ??= saveImage(engine, saved).then((archive) => imageContents(archive, image.id))
+    return read
+  }
+  const send: ImageSource['send'] = async (plan, to, onBytes) => {
+    const archive = rewriteArchive(await saveImage(engine, saved), plan).pause()
+    archive.on('data', (chunk: Buffer) => onBytes(chunk.length))
+    return loadImage(to, archive)
+  }
+  return { image, name, contents, send }
+}
+
+/** The id, because a build may move the tag between two exports. A digest can reach the node only in the archive. */
+export function savedName(image: EngineImage, name: string): string {
+  return name.includes('@') ? name : image.id
+}
+
+/** @throws {CodedError} also if the name is that of a built image, and stands for another content */
+export async function copyImage(
+  source: ImageSource,
+  engine: Engine,
+  platform: Platform,
+  say: (line: Omit<PushLine, 'Node'>) => void,
+): Promise<void> {
+  const { image, name } = source
+  const variant = async (): Promise<ImageVariant> => variantFor((await source.contents()).variants, platform)
+  // The engine describes only one platform of an image; to see the others, the whole image must be read.
+  const wanted: ImageContent = isNative(image, platform) ? image : await variant()
+  const built = parseBuiltImage(name)
+  if (built && !built.fingerprints.includes(fingerprint(wanted))) {
+    throw new CodedError('FAILED_PRECONDITION', `not sent: the image is not the one that was built as ${name}`)
+  }
+  const isBare = built !== undefined || source.isBare === true
+  const isWanted = (found: EngineImage): boolean =>
+    isBare
+      ? found.isComplete !== false && fingerprint(found) === fingerprint(wanted)
+      : isSameImage(found, wanted, image.id)
+  const find = async (names: readonly string[]): Promise<EngineImage | undefined> => {
+    for (const one of names) {
+      const found = await engineImage(engine, one)
+      if (found && isWanted(found)) return found
+    }
+    return undefined
+  }
+  const giveName = async ({ id }: EngineImage): Promise<void> => {
+    if (isTag(source)) await tagImage(engine, id, name)
+    if (await find([name])) return
+    throw new CodedError('UNKNOWN', `the node has the image as ${id}, but not by this name: push it with a tag`)
+  }
+  if (isBare && (await find([name]))) return say({ State: 'present' })
+  const present = await find([image.id, name])
+  if (present) {
+    await giveName(present)
+    return say({ State: 'present' })
+  }
+  const Total = wanted.layers.length
+  let Bytes = 0
+  const send = async (common: number): Promise<{ readonly loaded: EngineImage; readonly Layers: number }> => {
+    const plan = isBare
+      ? planBareArchive(await variant(), common)
+      : planArchive(await source.contents(), await variant(), common)
+    say({ State: 'sending', Layers: plan.layers, Total })
+    const names = await source.send(plan, engine, (count) => {
+      Bytes += count
+    })
+    const loaded = await find([image.id, ...names])
+    if (loaded) return { loaded, Layers: plan.layers }
+    throw new CodedError(NOT_LOADED, `the engine loaded the archive, but does not have image ${image.id}`)
+  }
+  const common = await commonLayers(completeImages(engine), wanted.layers)
+  // containerd's store may have a layer only in another compression, and no request shows that before the load.
+  const { loaded, Layers } = await send(common).catch((error: unknown) => {
+    if (common > 0 && errorCode(error) === NOT_LOADED) return send(0)
+    throw error
+  })
+  await giveName(loaded)
+  say({ State: 'loaded', Layers, Total, Bytes })
+}
+
+/** Otherwise the name is a digest, an id or the beginning of an id. */
+function isTag({ image: { id, tags }, name }: ImageSource): boolean {
+  if (tags.includes(`${name}:latest`)) return true
+  return !name.includes('@') && !name.startsWith('sha256:') && !id.startsWith(`sha256:${name}`)
+}

@@ -1,0 +1,135 @@
+// Makes the upload of a built image into an archive for the engine. The engine believes an archive: it takes the names in it, and skips
+// a layer that it has without reading the file. So only the configuration and checked layers pass, and this code writes all the rest.
+
+import { createHash } from 'node:crypto'
+import { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { createGunzip } from 'node:zlib'
+import { fingerprint, imageContent } from '../../../../api/images/image-content.ts'
+import { UPLOAD_HEAD } from '../../../../api/images/json.ts'
+import { LIMITS } from '../../../../api/limits.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
+import { type StreamedEntry, tarEntries } from '../../../../lib/encoding/read-tar.ts'
+import { type StreamedFile, type TarFile, tarStream } from '../../../../lib/encoding/write-tar.ts'
+import { CodedError, errorMessage } from '../../../../lib/errors.ts'
+import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
+import { indexFiles, manifestFile } from './image-archive.ts'
+import { blobPath, type ImageVariant } from './image-contents.ts'
+import { LayerReader } from './layer-reader.ts'
+
+export interface UploadRules {
+  /** what the image's name promises */
+  readonly fingerprint: string
+  /** how many of these layers, counted from the lowest, the caller may leave out */
+  readonly common: (layers: readonly string[]) => Promise<number>
+  /** Whether a layer may pass whose content cannot be read here. */
+  readonly isTrusted: boolean
+  readonly maxBytes: number
+}
+
+interface Head {
+  readonly variant: ImageVariant
+  readonly config: Buffer
+  readonly digests: readonly string[]
+}
+
+const DIGEST = /^sha256:[0-9a-f]{64}$/
+
+/** The result fails with a CodedError before its manifests if the upload breaks a rule, so the engine makes no image of it. */
+export function checkedArchive(upload: Readable, rules: UploadRules): Readable {
+  async function* archive(): AsyncIterable<Uint8Array> {
+    const unzipped = createGunzip()
+    // No pipeline: it would close the caller's connection before he gets the reason.
+    upload.on('error', (error) => unzipped.destroy(error)).pipe(unzipped)
+    try {
+      yield* tarStream(checkedFiles(tarEntries(limited(unzipped, rules.maxBytes)), rules), 0)
+    } catch (error) {
+      throw error instanceof CodedError ? error : refusal(`invalid image upload: ${errorMessage(error)}`)
+    } finally {
+      upload.unpipe(unzipped).resume()
+    }
+  }
+  return Readable.from(archive(), { objectMode: false })
+}
+
+async function* checkedFiles(
+  entries: AsyncIterable<StreamedEntry>,
+  rules: UploadRules,
+): AsyncIterable<StreamedFile | TarFile> {
+  let head: Head | undefined
+  /** DiffIDs by the digest of their file; undefined for a layer that was not read */
+  const received = new Map<string, string | undefined>()
+  let unpackedBytes = 0
+  for await (const entry of entries) {
+    if (!head) {
+      head = await readHead(entry, rules)
+      continue
+    }
+    const { name, type, size } = entry.header
+    const file = head.variant.layerFiles[head.digests.indexOf(name)]
+    if (!file || type !== 'file' || size !== file.sizeBytes || received.has(name)) {
+      throw refusal(`invalid image upload: ${name} is no layer that ${UPLOAD_HEAD} announces`)
+    }
+    const layer = new LayerReader(rules.maxBytes - unpackedBytes, () => tooLarge(rules.maxBytes))
+    yield { name: file.path, sizeBytes: size, data: layer.pass(entry.body) }
+    const { digest, diffId } = layer
+    unpackedBytes += layer.unpackedBytes
+    if (digest !== name) throw refusal(`invalid image upload: the layer ${name} has another digest`)
+    if (diffId === undefined && !rules.isTrusted) {
+      throw refusal('a layer of the image is compressed with zstd, which only admins may send: use another base image')
+    }
+    received.set(name, diffId)
+  }
+  if (!head) throw refusal(`invalid image upload: it must begin with ${UPLOAD_HEAD}`)
+  const { variant, config, digests } = head
+  for (const [at, digest] of digests.entries()) {
+    if ((received.get(digest) ?? variant.layers[at]) === variant.layers[at]) continue
+    throw refusal(`invalid image upload: layer ${at + 1} is not the one that the configuration names`)
+  }
+  const lacking = (from: number) => digests.slice(from).filter((digest) => !received.has(digest))
+  const missing = lacking(0).length === 0 ? [] : lacking(await rules.common(variant.layers))
+  if (missing.length > 0) throw new CodedError('CONFLICT', `the upload lacks the layer ${missing[0]}`)
+  const manifests = [manifestFile(variant), ...indexFiles(variant, digests)]
+  yield { name: variant.configFile.path, data: config }
+  yield* manifests.map(([name, json]) => ({ name, data: Buffer.from(json) }))
+}
+
+async function readHead(entry: StreamedEntry, rules: UploadRules): Promise<Head> {
+  const { name, size = 0 } = entry.header
+  if (name !== UPLOAD_HEAD || size > LIMITS.requestBytes) {
+    throw refusal(`invalid image upload: it must begin with ${UPLOAD_HEAD}, of ${LIMITS.requestBytes} bytes at most`)
+  }
+  const { Config, Layers } = asObject(parseJson(await text(entry.body)))
+  const config = Buffer.from(asText(Config), 'base64')
+  const content = imageContent(asObject(parseJson(config.toString())))
+  if (fingerprint(content) !== rules.fingerprint) throw refusal('the name of the image does not match its content')
+  const files = asList(Layers).map(asObject)
+  const digests = files.map(({ Digest }) => asText(Digest))
+  const sizes = files.map(({ Size }) => (typeof Size === 'number' && Number.isSafeInteger(Size) ? Size : -1))
+  if (files.length > LIMITS.imageLayers) throw refusal(`the image has more than ${LIMITS.imageLayers} layers`)
+  if (
+    files.length !== content.layers.length ||
+    !digests.every((one) => DIGEST.test(one)) ||
+    sizes.some((one) => one < 0)
+  ) {
+    throw refusal(`invalid image upload: ${UPLOAD_HEAD} needs a digest and a size for each layer`)
+  }
+  if (sizes.reduce((sum, one) => sum + one, 0) > rules.maxBytes) throw tooLarge(rules.maxBytes)
+  const configDigest = `sha256:${createHash('sha256').update(config).digest('hex')}`
+  const configFile = { path: blobPath(configDigest), sizeBytes: config.length }
+  const layerFiles = digests.map((digest, at) => ({ path: blobPath(digest), sizeBytes: sizes[at]! }))
+  return { variant: { ...content, configFile, layerFiles }, config, digests }
+}
+
+async function* limited(chunks: AsyncIterable<Buffer>, maxBytes: number): AsyncIterable<Buffer> {
+  let bytes = 0
+  for await (const chunk of chunks) {
+    bytes += chunk.length
+    if (bytes > maxBytes + 2 * LIMITS.requestBytes) throw tooLarge(maxBytes)
+    yield chunk
+  }
+}
+
+function tooLarge(maxBytes: number): CodedError {
+  return new CodedError('BODY_TOO_LARGE', `the image is too large: the limit is ${maxBytes} bytes`)
+}

@@ -1,0 +1,182 @@
+// Asks every node for the logs that it keeps of tasks which the store has forgotten: one stream for each node, however many tasks there were.
+
+import { LEVELS } from '../../../../api/feature-levels.ts'
+import { KEPT_STREAM, type KeptQuery, type LogOrigin, type LogSubject } from '../../../../api/logs/kept-logs.ts'
+import { type Frame, framesOf } from '../../../../api/logs/log-frames.ts'
+import type { LogOptions } from '../../../../api/logs/log-options.ts'
+import type { Node, Task } from '../../../../api/objects.ts'
+import { Scope } from '../../../../lib/async/scope.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
+import { errorMessage } from '../../../../lib/errors.ts'
+import { type Clock, sleep } from '../../../../lib/time/clock.ts'
+import type { StreamAccess } from '../../access/stream-access.ts'
+
+export interface KeptRequest {
+  readonly nodes: readonly Node[]
+  readonly subject: LogSubject
+  readonly stacks: readonly string[] | undefined
+  /** the tasks that are read one by one */
+  readonly stored: readonly Task[]
+  readonly options: LogOptions
+}
+
+/** Lines of one task that follow each other. */
+export interface KeptRun {
+  readonly origin: LogOrigin
+  readonly frames: readonly Frame[]
+}
+
+export interface KeptStream {
+  readonly nodeId: string
+  readonly read: () => AsyncIterable<readonly KeptRun[]>
+}
+
+export interface KeptLogs {
+  /** of the nodes that have such logs */
+  readonly streams: readonly KeptStream[]
+  /** for each node that may have some and cannot be asked, its name and the reason */
+  readonly missing: readonly string[]
+  readonly close: () => Promise<void>
+}
+
+const ANSWER_MS = 5_000
+
+export function keepsLogs(node: Node | undefined): boolean {
+  return (node?.olderLevel ?? Infinity) >= LEVELS.keptLogs
+}
+
+export function nodeName({ description, id }: Node): string {
+  return description.Hostname || id
+}
+
+/** Resolves when every node has said which logs it has, or was silent for too long. */
+export async function openKeptLogs(
+  { cluster, clock }: { readonly cluster: StreamAccess; readonly clock: Clock },
+  { nodes, subject, stacks, stored, options }: KeptRequest,
+  signal: AbortSignal,
+): Promise<KeptLogs> {
+  const scope = new Scope(signal)
+  const storedOn = groupBy(stored, ({ nodeId }) => nodeId)
+  const missing: string[] = []
+  const all: NodeStream[] = []
+  const open = async (node: Node): Promise<NodeStream[]> => {
+    const query: KeptQuery = { subject, stacks, except: storedOn.get(node.id)?.map(({ id }) => id) ?? [] }
+    const answered = new AbortController()
+    try {
+      if (!keepsLogs(node)) throw new Error('its swarmd is too old to keep logs')
+      if (node.status.state === 'down') throw new Error('it is down')
+      const stream = new NodeStream(
+        node.id,
+        cluster.keptLogs(node.id, { kind: 'kept-logs', query, options }, scope.signal),
+      )
+      all.push(stream)
+      const silence = sleep(clock, ANSWER_MS, answered.signal).then(() => undefined)
+      const count = await Promise.race([stream.begin(), silence])
+      if (count === undefined) throw new Error('it does not answer')
+      return count > 0 ? [stream] : []
+    } catch (error) {
+      missing.push(`${nodeName(node)}: ${errorMessage(error)}`)
+      return []
+    } finally {
+      answered.abort()
+    }
+  }
+  const found = (await Promise.all(nodes.map(open))).flat()
+  await Promise.all(all.filter((stream) => stream.isEmpty).map((stream) => stream.close()))
+  const surplus = Promise.all(found.map((stream) => stream.times())).then((times) => surplusLines(times, options.tail))
+  return {
+    streams: found.map((stream, at) => ({
+      nodeId: stream.nodeId,
+      read: async function* () {
+        yield* stream.lines((await surplus)[at]!)
+      },
+    })),
+    missing: missing.sort(),
+    close: async () => {
+      await scope.close()
+      await Promise.all(all.map((stream) => stream.close()))
+    },
+  }
+}
+
+/** Each node sends its last `tail` lines. Returns for each how many of them are not among the last of all nodes. */
+function surplusLines(timesUs: readonly (readonly number[])[], tail = Infinity): readonly number[] {
+  const surplus = timesUs.map((own) => own.length)
+  const lastOf = (at: number): number => timesUs[at]![surplus[at]! - 1] ?? -Infinity
+  const count = Math.min(
+    tail,
+    surplus.reduce((sum, own) => sum + own, 0),
+  )
+  for (let taken = 0; taken < count; taken++)
+    surplus[surplus.reduce((newest, _, at) => (lastOf(at) > lastOf(newest) ? at : newest), 0)]!--
+  return surplus
+}
+
+/** The frames of one node, in the order of KEPT_STREAM. */
+class NodeStream {
+  readonly nodeId: string
+  readonly #portions: AsyncIterator<readonly Frame[]>
+  #unread: readonly Frame[] = []
+  #origins: readonly LogOrigin[] | undefined
+  #failure: Error | undefined
+
+  constructor(nodeId: string, chunks: AsyncIterable<Uint8Array>) {
+    this.nodeId = nodeId
+    this.#portions = framesOf(chunks)[Symbol.asyncIterator]()
+  }
+
+  get isEmpty(): boolean {
+    return this.#origins?.length === 0
+  }
+
+  /** @returns the number of logs */
+  async begin(): Promise<number> {
+    this.#origins = await this.#json<readonly LogOrigin[]>()
+    return this.#origins.length
+  }
+
+  /** Never rejects: `lines` throws the error. */
+  times(): Promise<readonly number[]> {
+    return this.#json<readonly number[]>().catch((error: unknown) => {
+      this.#failure = error as Error
+      return []
+    })
+  }
+
+  async *lines(surplus: number): AsyncIterable<readonly KeptRun[]> {
+    if (this.#failure) throw this.#failure
+    let origin: LogOrigin | undefined
+    let seen = 0
+    for (let frames = await this.#next(); frames; frames = await this.#next()) {
+      const runs: { origin: LogOrigin; frames: Frame[] }[] = []
+      for (const frame of frames) {
+        if (frame.stream === KEPT_STREAM.turn) origin = this.#origins?.[Number(frame.payload.toString())]
+        else if (origin && seen++ >= surplus) {
+          if (runs.at(-1)?.origin !== origin) runs.push({ origin, frames: [] })
+          runs.at(-1)!.frames.push(frame)
+        }
+      }
+      yield runs
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#portions.return?.()
+  }
+
+  async #json<T>(): Promise<T> {
+    for (let frames = await this.#next(); frames; frames = await this.#next()) {
+      this.#unread = frames.slice(1)
+      if (frames[0]) return JSON.parse(frames[0].payload.toString()) as T
+    }
+    throw new Error('its answer has ended early')
+  }
+
+  async #next(): Promise<readonly Frame[] | undefined> {
+    const unread = this.#unread
+    this.#unread = []
+    if (unread.length > 0) return unread
+    const next = await this.#portions.next()
+    return next.done ? undefined : next.value
+  }
+}

@@ -1,0 +1,72 @@
+// Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and rotating the keys of encrypted networks.
+
+import type { ProbeAnswer } from '../../../../api/network-check.ts'
+import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { sleep } from '../../../../lib/time/clock.ts'
+import { checkResult, planCheck } from '../../../../manager/control/networks/network-check.ts'
+import type { NetworkAccess } from '../../access/network-access.ts'
+import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import { type ManagerState, requireManager } from '../../node-state.ts'
+import type { ServerContext } from '../../server-context.ts'
+
+type Server = ServerContext<NetworkAccess>
+
+/** Time limit for the nodes' answers. It is long, because a node that tests many unreachable peers answers late. */
+const ANSWER_WITHIN_MS = 60_000
+
+const HINTS: Readonly<Record<string, string>> = {
+  STREAM_TIMEOUT: "; does a firewall keep it from new connections to the leader's control port?",
+  STREAM_UNKNOWN: '; its swarmd is an older version without this check',
+}
+
+export function networkCheckRoutes(server: Server): readonly Route[] {
+  return [
+    {
+      place: 'leader',
+      method: 'GET',
+      path: '/swarmd/network-check',
+      action: 'administer',
+      object: 'network',
+      handle: (call, state) => check(server, call, state),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/swarmd/network-keys/rotate',
+      action: 'administer',
+      object: 'network',
+      handle: (call) => rotate(server, call),
+    },
+  ]
+}
+
+/**
+ * `?network=` is a name or id; without it, all networks are tested. The answer, a NetworkCheckJson, is sent when all nodes have answered or
+ * the time limit is over.
+ */
+async function check(server: Server, call: Call, state: ManagerState): Promise<void> {
+  const { request, nodes } = planCheck(state.view, parameter(call, 'network'))
+  const late = new AbortController()
+  const signal = AbortSignal.any([call.signal, late.signal])
+  const finished = new AbortController()
+  void sleep(server.clock, ANSWER_WITHIN_MS, finished.signal).then(() => late.abort())
+  const checked = await Promise.all(
+    nodes.map(async (node) => {
+      try {
+        const answer: ProbeAnswer = await server.cluster.probe(node.id, request, signal)
+        return { node, answer }
+      } catch (error) {
+        return { node, answer: { error: `${errorMessage(error)}${HINTS[errorCode(error) ?? ''] ?? ''}` } }
+      }
+    }),
+  )
+  finished.abort()
+  sendJson(call, 200, checkResult(state.view, checked))
+}
+
+async function rotate(server: Server, call: Call): Promise<void> {
+  requireManager(call.state())
+  await server.cluster.rotateNetworkKeys()
+  sendEmpty(call, 204)
+}

@@ -1,0 +1,102 @@
+// POST /networks/create: decides whether the network belongs to the cluster or to this node's engine, and checks what only this node knows.
+
+import { NODE_LOCAL_DRIVERS } from '../../../../api/node-local-network.ts'
+import {
+  type NetworkCreateBody,
+  networkCreateDecoder,
+  networkSpecOf,
+} from '../../../../api/validation/object-decoders.ts'
+import { invalidArgument } from '../../../../api/validation/refusal.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { createNetwork, nameTaken, networkWarnings } from '../../../../manager/control/networks/networks.ts'
+import { networkPartOf } from '../../../engine/network-parts.ts'
+import { networkPlugin } from '../../../plugins/network-plugin.ts'
+import { passThrough } from '../../engine/pass-through.ts'
+import { type Call, decodeJson, sendJson } from '../../http/call.ts'
+import { requireManager } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+import { localNetwork, managerState } from './network-lookup.ts'
+
+const BUILT_IN: ReadonlySet<string> = new Set(['', 'overlay', 'host', 'null', ...NODE_LOCAL_DRIVERS])
+
+export async function createNetworkRoute(server: ServerContext, call: Call): Promise<void> {
+  const body = decodeJson(call, networkCreateDecoder)
+  const ofCluster = isOfCluster(body)
+  requireRole(call, body)
+  if (ofCluster) requireManager(call.state())
+  if (!call.forwarded && !body.ConfigOnly) await checkDriver(server, call, body.Driver, ofCluster)
+  if (!ofCluster) return createOnEngine(server, call, body.Name)
+  if (!call.forwarded) await checkOnEngine(server, call, body)
+  await server.onLeader(call, async (state) => {
+    const Id = await createNetwork(controlOf(server, state, call), networkSpecOf(body))
+    sendJson(call, 201, { Id, Warning: networkWarnings(state.view, Id).join('; ') })
+  })
+}
+
+/** The same checks for a network that comes with a release. @throws {CodedError} */
+export async function checkReleasedNetwork(server: ServerContext, call: Call, body: NetworkCreateBody): Promise<void> {
+  try {
+    requireRole(call, body)
+    if (!isOfCluster(body))
+      throw new CodedError(
+        'FORBIDDEN',
+        `The network ${body.Name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+      )
+    await checkDriver(server, call, body.Driver, true)
+    await checkOnEngine(server, call, body)
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+    const message = `failed to create network ${body.Name}: ${error.message}`
+    throw new CodedError(error.code, message, { details: error.details, cause: error })
+  }
+}
+
+function isOfCluster({ ConfigOnly, Driver, Ingress, Scope }: NetworkCreateBody): boolean {
+  return !ConfigOnly && (Driver === 'overlay' || Ingress || Scope === 'swarm')
+}
+
+function requireRole({ rights }: Call, body: NetworkCreateBody): void {
+  if (rights.role === 'admin' || (isOfCluster(body) && BUILT_IN.has(body.Driver))) return
+  const message = 'only admins may create a network of one machine, or with a plugin: use --driver overlay'
+  throw new CodedError('FORBIDDEN', message, { details: { rule: 'network' } })
+}
+
+/** @throws {CodedError} INVALID_ARGUMENT, FORBIDDEN, NO_SUCH_OBJECT */
+async function checkDriver(server: ServerContext, call: Call, driver: string, ofCluster: boolean): Promise<void> {
+  if (ofCluster && (driver === 'host' || driver === 'null')) {
+    throw new CodedError('FORBIDDEN', `only one instance of "${driver}" network is allowed`)
+  }
+  if (BUILT_IN.has(driver) || call.state().kind === 'inactive') return
+  const plugin = await networkPlugin(driver, { ...server, places: server.pluginPlaces }, call.signal)
+  // The engine is in no Swarm, so it would create a network that only seems to span the nodes.
+  if (plugin?.isGlobal) {
+    const kind = plugin.isManaged ? 'global' : 'legacy'
+    throw invalidArgument(`${kind} plugin ${driver} of type NetworkDriver is not supported in swarm mode`)
+  }
+  if (!plugin && ofCluster) throw new CodedError('NO_SUCH_OBJECT', `plugin ${JSON.stringify(driver)} not found`)
+}
+
+async function createOnEngine(server: ServerContext, call: Call, name: string): Promise<void> {
+  const state = await managerState(server, call)
+  if (state?.view.byName('network', name) !== undefined) throw nameTaken(name)
+  // The part of a removed cluster network may still have the name.
+  const left = state && networkPartOf((await localNetwork(server, call, name)) ?? {})
+  if (left?.name === name && !left.hidden) await server.parts.remove(left)
+  await passThrough(server.engine, call.request, call.response, call.body)
+}
+
+/** @throws {CodedError} CONFLICT, NO_SUCH_OBJECT */
+async function checkOnEngine(
+  server: ServerContext,
+  call: Call,
+  { Name, ConfigFrom }: NetworkCreateBody,
+): Promise<void> {
+  const local = await localNetwork(server, call, Name)
+  // This node may still have its part of a removed network with the same name. That does not prevent the new network.
+  if (local?.Name === Name && networkPartOf(local) === undefined) throw nameTaken(Name)
+  const from = ConfigFrom?.Network ?? ''
+  const config = from === '' ? undefined : await localNetwork(server, call, from)
+  if (from !== '' && (config?.ConfigOnly !== true || config.Name !== from)) {
+    throw new CodedError('NO_SUCH_OBJECT', `configuration network ${JSON.stringify(from)} does not exist`)
+  }
+}

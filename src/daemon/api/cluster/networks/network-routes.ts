@@ -1,0 +1,317 @@
+// /networks: shows the cluster's networks and the engine's own networks in one list. The node that the client asks decides which network a
+// request means; only changes of cluster networks go to the leader.
+
+import { isNodeLocal } from '../../../../api/node-local-network.ts'
+import type { Network } from '../../../../api/objects.ts'
+import { managerRefusal } from '../../../../api/validation/refusal.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { equalsOne, type Filters, parseFilters } from '../../../../manager/control/filters.ts'
+import { type NetworkDetails, networkDetails } from '../../../../manager/control/networks/network-details.ts'
+import { networkStatus } from '../../../../manager/control/networks/network-status.ts'
+import {
+  listNetworks,
+  NETWORK_FILTERS,
+  PRUNE_FILTERS,
+  pruneNetworks,
+  removeNetwork,
+} from '../../../../manager/control/networks/networks.ts'
+import { encodeNetwork, encodeNetworkSummary } from '../../../../manager/render/render.ts'
+import { findOptional } from '../../../../manager/store/lookup.ts'
+import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../../overlay/records/driver-options.ts'
+import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../../engine/engine-json.ts'
+import { networkPartOf } from '../../../engine/network-parts.ts'
+import type { NetworkAccess } from '../../access/network-access.ts'
+import type { StreamAccess } from '../../access/stream-access.ts'
+import { pruneEngineNetworks } from '../../engine/engine-prune.ts'
+import { shownDriver, shownPart } from '../../engine/network-view.ts'
+import { passThrough } from '../../engine/pass-through.ts'
+import { parsePruneTime } from '../../engine/prune-time.ts'
+import {
+  booleanParameter,
+  type Call,
+  parameter,
+  sendEmpty,
+  sendJson,
+  sendJsonText,
+  sendList,
+  sendText,
+} from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import { requireManager } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+import { createNetworkRoute } from './network-create.ts'
+import { localNetwork, managerState, managersAnswer } from './network-lookup.ts'
+import { recordedDetails } from './recorded-details.ts'
+import { inspectScopedNetwork, listScopedNetworks } from './scoped-networks.ts'
+import { stoppedAttachments } from './stopped-attachments.ts'
+
+type Server = ServerContext<NetworkAccess & StreamAccess>
+
+const PREDEFINED: ReadonlySet<string> = new Set(['host', 'none', 'bridge'])
+const HIDDEN_NETWORKS: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])
+
+export function networkRoutes(server: Server): readonly Route[] {
+  return [
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/networks',
+      action: 'read',
+      object: 'network',
+      handle: (call) => (call.rights.role === 'admin' ? list : listScopedNetworks)(server, call),
+    },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/networks/{id}',
+      action: 'read',
+      object: 'network',
+      handle: (call) => (call.rights.role === 'admin' ? inspect : inspectScopedNetwork)(server, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/networks/prune',
+      action: 'administer',
+      object: 'network',
+      handle: (call) => prune(server, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/networks/create',
+      action: 'deploy',
+      object: 'network',
+      handle: (call) => createNetworkRoute(server, call),
+    },
+    {
+      place: 'node',
+      method: 'DELETE',
+      path: '/networks/{id}',
+      action: 'deploy',
+      object: 'network',
+      handle: (call) => remove(server, call),
+    },
+  ]
+}
+
+/**
+ * Encodes a cluster network, with the containers that are on this node. A node-local network gets this node's subnets and options too.
+ * @param local this node's part of the network
+ */
+function merged(network: Network, local: JsonObject | undefined): string {
+  const encoded = encodeNetwork(network)
+  if (local === undefined) return encoded
+  const { IPAM, Options, EnableIPv6, Containers } = local
+  const own = isNodeLocal(network) && { IPAM, Options, EnableIPv6 }
+  return JSON.stringify({ ...asObject(parseJson(encoded)), ...own, Containers: Containers ?? {} })
+}
+
+/**
+ * On a worker: the cluster networks of which this node has a part. The client's filters are applied here, because the engine does not know
+ * the cluster's ids and drivers.
+ */
+async function partsHere(server: Server, filters: Filters): Promise<readonly JsonObject[]> {
+  const listed = await server.engine
+    .docker()
+    .listNetworks({ filters: { label: [NETWORK_ID_KEY] } })
+    .catch(unlessRefused)
+  const has = (name: string, text: string) => filters.get(name)?.some((value) => text.includes(value)) ?? true
+  return asList(listed).flatMap((each) => {
+    const local = asObject(each)
+    const part = networkPartOf(local)
+    const isAsked =
+      part !== undefined &&
+      !part.hidden &&
+      !filters.has('label') &&
+      !filters.has('dangling') &&
+      has('name', part.name) &&
+      has('id', part.clusterId) &&
+      equalsOne(filters, 'driver', shownDriver(asText(local.Driver))) &&
+      equalsOne(filters, 'scope', 'swarm') &&
+      equalsOne(filters, 'type', 'custom')
+    return isAsked ? [shownPart(local, part)] : []
+  })
+}
+
+const NO_NETWORKS = { status: 200, body: '[]' }
+
+async function list(server: Server, call: Call): Promise<void> {
+  const filters = parseFilters(parameter(call, 'filters'), NETWORK_FILTERS)
+  const asked = async () =>
+    server.engine.get(`${await server.engine.versionedPath(call.version, '/networks')}${call.search}`)
+  const answer = (await managersAnswer(call, asked)) ?? NO_NETWORKS
+  if (answer.status !== 200) {
+    sendText(call, answer.status, 'application/json', answer.body)
+    return
+  }
+  const state = await managerState(server, call)
+  const cluster = state === undefined ? [] : listNetworks(state.view, filters)
+  const local = asList(parseJson(answer.body)).map(asObject)
+  // The engine's list also contains this node's parts of cluster networks. They are skipped in `local`, because the
+  // cluster networks are shown anyway.
+  const here = [
+    ...(state === undefined ? await partsHere(server, filters) : []).map((each) => JSON.stringify(each)),
+    ...local.filter((each) => networkPartOf(each) === undefined).map((each) => JSON.stringify(each)),
+  ]
+  const encode = call.version < 52 ? encodeNetwork : encodeNetworkSummary
+  function* shown(): Iterable<string> {
+    for (const network of cluster) yield encode(network)
+    yield* here
+  }
+  await sendList(call, server.clock, shown())
+}
+
+/** This node's part of a cluster network, as the engine describes it. */
+async function partOf(server: Server, call: Call, clusterId: string): Promise<JsonObject | undefined> {
+  const part = await managersAnswer(call, () => server.parts.find(clusterId))
+  return part === undefined || part.hidden ? undefined : localNetwork(server, call, part.engineId)
+}
+
+function ambiguous(term: string): CodedError {
+  return new CodedError('AMBIGUOUS', `2 matches found based on name: network ${term} is ambiguous`)
+}
+
+interface Found {
+  readonly cluster: Network | undefined
+  readonly local: JsonObject | undefined
+}
+
+/**
+ * Finds a network by its full id, then by its name, then by a prefix of its id.
+ * @throws {CodedError} AMBIGUOUS if the cluster and the engine each have a network of this name
+ */
+async function resolve(server: Server, call: Call, term: string, scope: string): Promise<Found> {
+  const state = await managerState(server, call)
+  const cluster = state === undefined || scope === 'local' ? undefined : findOptional(state.view, 'network', term)
+  const found = scope === 'swarm' && state !== undefined ? undefined : await localNetwork(server, call, term)
+  const part = found && networkPartOf(found)
+  if (part !== undefined) {
+    if (part.hidden) return { cluster, local: undefined }
+    const owner = cluster ?? state?.view.get('network', part.clusterId)
+    return owner !== undefined && owner.id !== part.clusterId
+      ? { cluster: owner, local: undefined }
+      : { cluster: owner, local: found }
+  }
+  if (cluster === undefined) return { cluster, local: found ?? (await partOf(server, call, term)) }
+  const isClusters = found === undefined || cluster.id === term || (found.Id !== term && found.Name !== term)
+  if (isClusters) return { cluster, local: await partOf(server, call, cluster.id) }
+  if (found.Id !== term && cluster.spec.Name === term) throw ambiguous(term)
+  return { cluster: undefined, local: found }
+}
+
+async function inspect(server: Server, call: Call): Promise<void> {
+  const { cluster, local } = await resolve(server, call, call.id, parameter(call, 'scope'))
+  if (cluster !== undefined) {
+    // The managers know neither the addresses nor the peers of a node-local network.
+    const state = isNodeLocal(cluster) ? undefined : await managerState(server, call)
+    const verbose = booleanParameter(call, 'verbose')
+    const details = state === undefined ? {} : networkDetails(state.view, cluster, verbose)
+    const status = state !== undefined && call.version >= 52 && { Status: networkStatus(state.view, cluster) }
+    const shown = { ...asObject(parseJson(merged(cluster, local))), ...withEndpoints(details, local), ...status }
+    sendJsonText(call, 200, JSON.stringify(shown))
+    return
+  }
+  const part = local && networkPartOf(local)
+  // A part outlives its network for a while. Compose would take it for the network, and not create a new one.
+  if (part !== undefined && call.state().kind === 'manager') throw noSuchNetwork(call.id)
+  if (part !== undefined) {
+    const records = server.cluster.records()
+    const details = records ? recordedDetails(records, part.clusterId, booleanParameter(call, 'verbose')) : {}
+    sendJson(call, 200, { ...shownPart(local ?? {}, part), ...withEndpoints(details, local) })
+  } else if (PREDEFINED.has(call.id) && parameter(call, 'scope') === 'swarm') {
+    // Docker shows these predefined networks with scope `swarm` too, because every node has them. Services refer to them by name, so the
+    // name is also shown as the id.
+    sendJson(call, 200, { ...(await localNetwork(server, call, call.id)), Id: call.id, Scope: 'swarm', Containers: {} })
+  } else if (HIDDEN_NETWORKS.has(call.id)) throw noSuchNetwork(call.id)
+  else await passThrough(server.engine, call.request, call.response, call.body)
+}
+
+/** Adds the endpoint ids of this node's tasks, which only the engine knows. */
+function withEndpoints(details: NetworkDetails, local: JsonObject | undefined): NetworkDetails {
+  if (details.Services === undefined) return details
+  const containers = Object.values(asObject(local?.Containers)).map(asObject)
+  const ids = new Map(containers.map(({ Name, EndpointID }) => [asText(Name), asText(EndpointID)]))
+  const services = Object.entries(details.Services).map(([name, service]) => {
+    const Tasks = service.Tasks.map((task) => ({ ...task, EndpointID: ids.get(task.Name) ?? '' }))
+    return [name, { ...service, Tasks }] as const
+  })
+  return { ...details, Services: Object.fromEntries(services) }
+}
+
+function noSuchNetwork(term: string): CodedError {
+  return new CodedError('NO_SUCH_OBJECT', `network ${term} not found`, { details: { kind: 'network', input: term } })
+}
+
+/**
+ * Query parameter of a forwarded prune request: the local networks that the forwarding manager has already removed. The leader includes
+ * them in its answer.
+ */
+const PRUNED_HERE = 'swarmd-pruned'
+
+/** Prunes the engine's own networks first: if the engine refuses an unknown filter, nothing has been removed yet. */
+async function prune(server: Server, call: Call): Promise<void> {
+  let own: readonly unknown[] = call.forwarded ? parameter(call, PRUNED_HERE).split(',').filter(Boolean) : []
+  if (!call.forwarded) {
+    const answer = await pruneEngineNetworks(server, call)
+    if (answer.status !== 200) {
+      sendText(call, answer.status, 'application/json', answer.body)
+      return
+    }
+    if (call.state().kind !== 'manager') {
+      sendText(call, 200, 'application/json', answer.body)
+      return
+    }
+    own = asList(asObject(parseJson(answer.body)).NetworksDeleted)
+  }
+  await releaseAttachments(server, call)
+  const filters = parseFilters(parameter(call, 'filters'), PRUNE_FILTERS)
+  const [until] = filters.get('until') ?? []
+  const options = { filters, untilMs: until === undefined ? undefined : parsePruneTime(until, server.clock.wallMs()) }
+  const separator = call.search === '' ? '?' : '&'
+  const forwarded = `${PRUNED_HERE}=${encodeURIComponent(own.map(String).join(','))}`
+  await server.onLeader(
+    call,
+    async (leader) => {
+      const ids = leader.view.list('network').map(({ id }) => id)
+      const stopped = await stoppedAttachments(server, leader.view, ids)
+      const pruned = [...(await pruneNetworks(controlOf(server, leader, call), { ...options, stopped })), ...own]
+      sendJson(call, 200, { NetworksDeleted: pruned.length === 0 ? null : pruned })
+    },
+    `/networks/prune${call.search}${separator}${forwarded}`,
+  )
+}
+
+/** Releases the attachments of removed containers, because a network with attachments cannot be removed. */
+async function releaseAttachments(server: Server, call: Call): Promise<void> {
+  if (!call.forwarded && call.rights.role === 'admin') await server.cluster.attachments()?.tidy()
+}
+
+async function remove(server: Server, call: Call): Promise<void> {
+  const state = await managerState(server, call)
+  // The leader gets the network's full id from the manager that forwarded the request. It finds the id in the store, so
+  // it does not search its own engine for the network.
+  const known = state?.view.get('network', call.id)
+  const found = known === undefined ? await resolve(server, call, call.id, '') : undefined
+  const id = (known ?? found?.cluster)?.id ?? call.removal.id
+  if (id === undefined) {
+    if (call.forwarded) throw managerRefusal('NOT_FOUND', `network ${call.id} not found`)
+    if (found?.local !== undefined && networkPartOf(found.local) !== undefined) requireManager(call.state())
+    if (HIDDEN_NETWORKS.has(call.id) || call.rights.role !== 'admin') throw noSuchNetwork(call.id)
+    await passThrough(server.engine, call.request, call.response, call.body)
+    return
+  }
+  requireManager(call.state())
+  await releaseAttachments(server, call)
+  await server.onLeader(
+    call,
+    async (leader) => {
+      // Attachments belong to plain containers, which are an admin's.
+      const stopped = call.rights.role === 'admin' ? await stoppedAttachments(server, leader.view, [id]) : undefined
+      await removeNetwork(controlOf(server, leader, call), id, stopped)
+      sendEmpty(call, 204)
+    },
+    `/networks/${id}`,
+  )
+}

@@ -1,0 +1,86 @@
+// /swarmd/access: lists, grants and revokes remote access to the API.
+
+import { LIMITS } from '../../../../api/limits.ts'
+import { hostOf } from '../../../../api/rbac/api-address.ts'
+import { accessRequestDecoder } from '../../../../api/remote-access.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
+import {
+  grantAccess,
+  listAccess,
+  managerApiAddresses,
+  revokeAccess,
+} from '../../../../manager/control/users/remote-access.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import { requireManager } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+
+const PATH = '/swarmd/access'
+
+export function accessRoutes(server: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: PATH,
+      action: 'administer',
+      object: 'user',
+      handle: async (call, { view }) => sendJson(call, 200, listAccess(view, server.clock.wallMs())),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: PATH,
+      action: 'administer',
+      object: 'user',
+      handle: (call) => grant(server, call),
+    },
+    {
+      place: 'leader',
+      method: 'DELETE',
+      path: '/swarmd/access/{id}',
+      action: 'administer',
+      object: 'user',
+      handle: async (call, state) => {
+        await revokeAccess(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    },
+  ]
+}
+
+/** Without an address in the request, this manager is the first of the context. So it adds its address before it forwards the request. */
+async function grant(server: ServerContext, call: Call): Promise<void> {
+  const request = decodeJson(call, accessRequestDecoder)
+  const manager = requireManager(call.state())
+  const address =
+    parameter(call, 'address') ||
+    request.Address ||
+    server.remoteAddress(manager.nodeAddress) ||
+    reachableManagers(manager.view)[0]
+  if (address === undefined) {
+    throw refusal(
+      'this manager serves no API with certificates of the cluster: start swarmd with --tlsverify -H tcp://0.0.0.0:2376, or give the --address of a manager that does',
+    )
+  }
+  const addresses = (view: StoreView): readonly string[] =>
+    request.Address
+      ? [...new Set([address, ...(request.OtherAddresses ?? [])])]
+      : [...new Set([address, ...reachableManagers(view)])].slice(0, LIMITS.contextAddresses)
+  await server.onLeader(
+    call,
+    async (state) =>
+      sendJson(
+        call,
+        201,
+        await grantAccess(controlOf(server, state, call), call.caller, request, addresses(state.view)),
+      ),
+    `${PATH}?address=${encodeURIComponent(address)}`,
+  )
+}
+
+/** The loopback address of another manager would lead a client to the wrong machine. */
+function reachableManagers(view: StoreView): readonly string[] {
+  return managerApiAddresses(view).filter((address) => !/^(?:127\.|::1$|localhost$)/.test(hostOf(address) ?? ''))
+}

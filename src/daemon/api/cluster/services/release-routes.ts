@@ -1,0 +1,126 @@
+// `/swarmd/stacks/{name}/releases` and `/swarmd/stacks/{name}/rollback`: deploys a stack, rolls it back, and shows its history.
+
+import { createHash } from 'node:crypto'
+import { LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
+import { LIMITS } from '../../../../api/limits.ts'
+import { holderOf } from '../../../../api/rbac/caller.ts'
+import type { ReleaseAnswer, ReleaseOptions } from '../../../../api/releases/json.ts'
+import { deployDecoder, rollbackDecoder } from '../../../../api/releases/release-decoder.ts'
+import { checkCount } from '../../../../api/validation/sizes.ts'
+import type { ControlContext } from '../../../../manager/control/context.ts'
+import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
+import { type Deployment, deployWithObjects } from '../../../../manager/control/stacks/release-objects.ts'
+import { removeHistory, rollBackRelease } from '../../../../manager/control/stacks/store-release.ts'
+import { readingView } from '../../../../manager/rbac/scoped-view.ts'
+import type { StreamAccess } from '../../access/stream-access.ts'
+import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
+import { decodePart, type Route } from '../../http/router.ts'
+import type { ManagerState } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+import { requireBuiltImages } from '../images/lost-images.ts'
+import { checkReleasedNetwork } from '../networks/network-create.ts'
+import { specForVersion } from './spec-versions.ts'
+
+type ClusterRoute = Extract<Route, { readonly place: 'manager' | 'leader' }>
+
+const RELEASES = '/swarmd/stacks/{id}/releases'
+
+export function releaseRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
+  const routes: readonly ClusterRoute[] = [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: RELEASES,
+      action: 'read',
+      object: 'stack',
+      handle: async (call, { view }) => sendJson(call, 200, historyJson(view, call.id)),
+    },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/swarmd/stacks/{id}/releases/{number}',
+      action: 'read',
+      object: 'stack',
+      handle: async (call, { view }) => {
+        const number = decodePart(call.path.slice(call.path.lastIndexOf('/') + 1))
+        sendJson(call, 200, releaseJson(view, call.id, number, booleanParameter(call, 'specs')))
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: RELEASES,
+      action: 'deploy',
+      object: 'stack',
+      handle: async (call, state) => {
+        const request = decodeJson(call, deployDecoder)
+        const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
+        const context = repeatable(controlOf(server, state, call), call, request)
+        for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
+        answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: '/swarmd/stacks/{id}/rollback',
+      action: 'operate',
+      object: 'stack',
+      handle: async (call, state) => {
+        const request = decodeJson(call, rollbackDecoder)
+        const context = repeatable(controlOf(server, state, call), call, request)
+        const stored = await rollBackRelease(context, call.caller, call.id, request, (target) =>
+          requireBuiltImages(server, state, target),
+        )
+        answer(call, state, stored)
+      },
+    },
+    {
+      place: 'leader',
+      method: 'DELETE',
+      path: RELEASES,
+      action: 'deploy',
+      object: 'stack',
+      handle: async (call, state) => {
+        await removeHistory(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    },
+  ]
+  return routes.map(checked)
+}
+
+function checked(route: ClusterRoute): ClusterRoute {
+  return {
+    ...route,
+    handle: async (call, state) => {
+      requireLevel(state.view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
+      checkCount("characters in a stack's name", LIMITS.stackNameCharacters, call.id.length)
+      await route.handle(call, state)
+    },
+  }
+}
+
+/** Gives each repetition of a request the same id for its release. The hash keeps a client from choosing the id of another object. */
+function repeatable(
+  context: ControlContext,
+  { caller, id: stack }: Call,
+  { RequestID }: ReleaseOptions,
+): ControlContext {
+  if (!RequestID) return context
+  const hash = createHash('sha256').update(JSON.stringify([holderOf(caller), stack, RequestID]))
+  return { ...context, objectId: hash.digest('hex').slice(0, context.objectId.length) }
+}
+
+function answer(call: Call, { view }: ManagerState, stored: Deployment): void {
+  const { outcome, release, warnings, cleanUp = [] } = stored
+  const Release = releaseJson(readingView(view), call.id, String(release.number))
+  const Warnings = Object.fromEntries([...warnings].filter(([, texts]) => texts.length > 0))
+  const cleaned = cleanUp.length > 0 && { CleanUp: cleanUpJson(view, cleanUp) }
+  sendJson(call, outcome === 'new' ? 201 : 200, {
+    Outcome: outcome,
+    Release,
+    Warnings,
+    ...cleaned,
+  } satisfies ReleaseAnswer)
+}

@@ -1,0 +1,73 @@
+// `GET /swarmd/status`: what is wrong now. It is the one request about the cluster that a manager answers without a leader.
+
+import { hasFeature } from '../../../../api/feature-levels.ts'
+import { inSlices } from '../../../../lib/async/slices.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { printable } from '../../../../lib/text/escape-units.ts'
+import { clusterStatus } from '../../../../manager/problems/find-problems.ts'
+import { Onsets } from '../../../../manager/problems/onsets.ts'
+import type { ProblemFacts } from '../../../../manager/problems/problem.ts'
+import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { isCurrent } from '../../authorization/is-current.ts'
+import { type Call, parameter, sendJson } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import { type ManagerState, requireManager } from '../../node-state.ts'
+import type { ServerContext } from '../../server-context.ts'
+
+/** It outlasts a usual election. */
+const LEADER_WAIT_MS = 3_000
+const WAITS_FOR_A_SLOW_LEADER = 3
+
+export function statusRoutes(server: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/swarmd/status',
+      action: 'read',
+      object: 'service',
+      handle: (call) => answer(server, call),
+    },
+  ]
+}
+
+/** The facts for `findProblems`, as this manager knows them. */
+export function problemFacts({ view, isLeader, leader, reachability }: ManagerState, nowMs: number): ProblemFacts {
+  return { nowMs, hasLeader: isLeader || leader !== undefined, reachability, onsets: Onsets.of(wholeView(view)) }
+}
+
+/** `?stacks=a,b` restricts the answer to these stacks. */
+async function answer(server: ServerContext, call: Call): Promise<void> {
+  const { clock } = server
+  requireManager(call.state())
+  const hasLeader = await reachesLeader(server, call)
+  const send = async (state: ManagerState): Promise<void> => {
+    const facts = { ...problemFacts(state, clock.wallMs()), hasLeader }
+    const stacks = hasLeader ? namedStacks(call, state.view) : undefined
+    sendJson(call, 200, await inSlices(clusterStatus(state.view, facts, stacks), clock))
+  }
+  const state = requireManager(call.state())
+  // Only the leader knows which managers are reachable, but an older leader does not know the request.
+  if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
+    await server.onLeader(call, send)
+  else await send(state)
+}
+
+async function reachesLeader({ cluster, clock }: ServerContext, call: Call): Promise<boolean> {
+  for (let waits = 0; waits < WAITS_FOR_A_SLOW_LEADER; waits++) {
+    if (await isCurrent(cluster, clock, LEADER_WAIT_MS, call.signal)) return true
+    const { isLeader, leader } = requireManager(call.state())
+    if (!isLeader && leader === undefined) break
+  }
+  return false
+}
+
+/** An unknown name is refused, because a misspelt stack would look healthy. */
+function namedStacks(call: Call, view: StoreView): readonly string[] | undefined {
+  if (!call.query.has('stacks')) return undefined
+  const stacks = [...new Set(parameter(call, 'stacks').split(','))]
+  const unknown = stacks.find((stack) => view.servicesOfStack(stack).length === 0)
+  if (unknown !== undefined) throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${printable(unknown)}`)
+  return stacks
+}

@@ -1,0 +1,162 @@
+// The requests that retire a node: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two wait for volumes
+// that are on their way, and refuse if data would stay behind.
+
+import { type HoldJson, holdsText, retirementRefusal } from '../../../../api/retirement.ts'
+import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
+import { drainOf } from '../../../../manager/control/cluster/drain.ts'
+import { dataRefusal, removalRefusal, removeNode } from '../../../../manager/control/cluster/nodes.ts'
+import { find, findOptional } from '../../../../manager/store/lookup.ts'
+import { volumeHolds } from '../../../../manager/volumes/retirement.ts'
+import type { RetirementAccess } from '../../access/retirement-access.ts'
+import type { VolumeAccess } from '../../access/volume-access.ts'
+import { type Call, flagParameter, sendEmpty, sendJson } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import { type ManagerState, noLeader, notInSwarm, observationOf, requireManager } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+import { awaitRetirement } from './await-retirement.ts'
+
+type Server = ServerContext<RetirementAccess & VolumeAccess>
+
+export function retirementRoutes(server: Server): readonly Route[] {
+  return [
+    {
+      place: 'leader',
+      method: 'GET',
+      path: '/swarmd/nodes/{id}/drain',
+      action: 'administer',
+      object: 'node',
+      handle: async (call, { view }) => {
+        const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
+        const { keeper } = server.cluster.volumeLoops()
+        const Holds = drain.Holds.map((hold) => ({ ...hold, Transfer: keeper.transferOf(hold.ID) }))
+        sendJson(call, 200, { ...drain, Holds })
+      },
+    },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/swarmd/retirement',
+      action: 'administer',
+      object: 'machine',
+      handle: async (call) => {
+        const { cluster } = server
+        // Only a worker waits before it leaves.
+        sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
+      },
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/swarm/leave',
+      action: 'administer',
+      object: 'machine',
+      handle: (call) => leave(server, call),
+    },
+    {
+      place: 'node',
+      method: 'DELETE',
+      path: '/nodes/{id}',
+      action: 'administer',
+      object: 'node',
+      handle: (call) => remove(server, call),
+    },
+  ]
+}
+
+async function leave(server: Server, call: Call): Promise<void> {
+  const { cluster } = server
+  const force = flagParameter(call, 'force')
+  const before = call.state()
+  if (before.kind === 'worker' && !force) {
+    await awaitOwnVolumes(server, call, before.nodeId)
+    if (call.signal.aborted) return
+  }
+  const state = call.state()
+  if (state.kind === 'inactive') throw notInSwarm()
+  if (state.kind === 'locked' && !force) {
+    throw new CodedError(
+      'SWARM_LOCKED',
+      'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
+    )
+  }
+  if (state.kind === 'error' && state.isDamaged && !force)
+    throw new CodedError('CONFLICT', `${state.message} To delete the state and leave all the same, use \`--force\`.`)
+  if (state.kind === 'manager' && !force) throw managerLeaveRefusal(state, server.clock.wallMs())
+  await cluster.leave(force)
+  server.events.refresh()
+  sendEmpty(call, 200)
+}
+
+/** Docker's text recommends `--force`, so it has to name the data too. With the last manager, the services end as well. */
+function managerLeaveRefusal(state: ManagerState, nowMs: number): CodedError {
+  const { view, nodeId } = state
+  const refusal = leaveRefusal(view, nodeId, observationOf(state))
+  const isLast = !view.list('node').some(({ id, manager }) => manager && id !== nodeId)
+  const holds = isLast ? [] : volumeHolds(view, nodeId, nowMs)
+  if (holds.length === 0) return refusal
+  const demote = `After \`swarmctl node demote ${nodeId}\`, \`swarm leave\` needs no \`--force\` and waits for moves.`
+  const data = `With \`--force\`, data would stay behind on this node:\n${holdsText(holds)}\n${demote}`
+  return new CodedError(refusal.code, `${refusal.message}\n${data}`)
+}
+
+async function awaitOwnVolumes(server: Server, call: Call, nodeId: string): Promise<void> {
+  const { cluster, clock } = server
+  let known: readonly HoldJson[] | undefined
+  const look = async (): Promise<readonly HoldJson[]> => {
+    const state = call.state()
+    if (state.kind === 'error') return []
+    // Another request may have made the machine leave, and even join again.
+    if (!('nodeId' in state) || state.nodeId !== nodeId) throw notInSwarm()
+    known = await cluster.ownHolds()
+    return known
+  }
+  let lasting: readonly HoldJson[]
+  try {
+    lasting = await awaitRetirement(await look(), look, clock, call.signal)
+  } catch (error) {
+    if (errorCode(error) !== 'NO_MANAGER') throw error
+    const Advice = ['Drain the node, and try again when `swarmctl volume ls` on a manager shows the data elsewhere']
+    const suspects = known ?? (await suspectedData(server))
+    lasting = suspects.map((hold) => ({ ...hold, Passes: false, State: errorMessage(error), Advice }))
+  }
+  if (lasting.length > 0) throw new CodedError('CONFLICT', retirementRefusal('This node', lasting))
+}
+
+async function suspectedData({ cluster }: Server): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
+  return (await cluster.ownData()).map(({ name, serviceName }) => ({
+    ID: name,
+    Subject: `${name.startsWith('/') ? 'directory' : 'volume'} ${name}`,
+    Loss: `${serviceName} may lose this data`,
+  }))
+}
+
+async function remove(server: Server, call: Call): Promise<void> {
+  const force = flagParameter(call, 'force')
+  if (!force && !call.forwarded) await awaitNodesVolumes(server, call)
+  await server.onLeader(call, async (state) => {
+    await removeNode(controlOf(server, state, call), call.id, force)
+    sendEmpty(call, 200)
+  })
+}
+
+/** The leader checks again when it removes the node, so a follower that is behind may let the request pass. */
+async function awaitNodesVolumes({ cluster, clock }: Server, call: Call): Promise<void> {
+  const { view } = requireManager(call.state())
+  const node = findOptional(view, 'node', call.id)
+  if (!node) return
+  const read = (): readonly HoldJson[] => {
+    const current = view.get('node', node.id)
+    return !current || removalRefusal(current, false) ? [] : volumeHolds(view, node.id, clock.wallMs())
+  }
+  const look = async (): Promise<readonly HoldJson[]> => {
+    await cluster.readIndex().catch(() => {
+      requireManager(call.state())
+      throw noLeader()
+    })
+    return read()
+  }
+  if (read().length === 0) return
+  const lasting = await awaitRetirement(await look(), look, clock, call.signal)
+  if (lasting.length > 0) throw dataRefusal(view, node.id, lasting)
+}

@@ -1,0 +1,102 @@
+// `DELETE /swarmd/stacks/{name}/volumes`: removes a stack's volumes on all nodes, with their records and copies.
+
+import type { Node } from '../../../../api/objects.ts'
+import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { errorMessage } from '../../../../lib/errors.ts'
+import { forgetVolume } from '../../../../manager/control/volumes/volume-maintenance.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { removalObstacle, unlistedObstacle } from '../../../../manager/volumes/stack-data.ts'
+import { nodeName } from '../../../../manager/volumes/volume-texts.ts'
+import { isEngineError, unlessRefused } from '../../../../worker/docker/docker-over.ts'
+import { Engine } from '../../../engine/engine.ts'
+import { asList, asObject, asText } from '../../../engine/engine-json.ts'
+import type { StreamAccess } from '../../access/stream-access.ts'
+import type { VolumeAccess } from '../../access/volume-access.ts'
+import { type Call, sendJson } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import type { ManagerState } from '../../node-state.ts'
+import type { ServerContext } from '../../server-context.ts'
+import { maintenanceOf } from './volume-routes.ts'
+
+type Server = ServerContext<StreamAccess & VolumeAccess>
+
+/**
+ * The result for one volume on one node. `Error` says why the volume was not removed. If the node's volumes could not be listed, `Name` is
+ * empty.
+ */
+interface RemovedVolume {
+  readonly Node: string
+  readonly Name: string
+  readonly Error?: string
+}
+
+export function stackVolumeRoutes(server: Server): readonly Route[] {
+  return [
+    {
+      place: 'leader',
+      method: 'DELETE',
+      path: '/swarmd/stacks/{id}/volumes',
+      action: 'administer',
+      object: 'stack',
+      handle: (call, state) => removeAll(server, call, state),
+    },
+  ]
+}
+
+async function removeAll(server: Server, call: Call, state: ManagerState): Promise<void> {
+  const { view } = state
+  const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
+  const before = new Map(view.list('volume').map((volume) => [volume.id, volume]))
+  const removed = await Promise.all(nodes.map((node) => removeOn(server, view, node, call.id)))
+  const outcomes = new Map(nodes.map(({ id }, at) => [id, removed[at]!]))
+  // No engine has listed the volumes that are gone from their nodes, or whose nodes are down.
+  for (const volume of view.list('volume').filter(({ spec }) => spec.Labels[STACK_LABEL] === call.id)) {
+    const { id, nodeId, spec } = volume
+    const known = outcomes.get(nodeId) ?? []
+    if (known.some(({ Name }) => Name === '' || Name === spec.Name)) continue
+    const obstacle = unlistedObstacle(view, call.id, volume, before.get(id))
+    if (!obstacle && !outcomes.has(nodeId)) continue
+    outcomes.set(nodeId, [
+      ...known,
+      { Node: nodeName(view, nodeId), Name: spec.Name, ...(obstacle && { Error: obstacle }) },
+    ])
+  }
+  for (const [nodeId, some] of outcomes) {
+    for (const { Name, Error: problem } of some) {
+      const volume = view.volumeAt(nodeId, Name)
+      if (volume && !problem) await forgetVolume(maintenanceOf(server, state, call), volume)
+    }
+  }
+  sendJson(call, 200, [...outcomes.values()].flat())
+}
+
+async function removeOn(server: Server, view: StoreView, node: Node, stack: string): Promise<readonly RemovedVolume[]> {
+  const Node = node.description.Hostname ?? node.id
+  try {
+    const engine = new Engine(
+      { kind: 'dialed', name: `node ${Node}`, dial: () => server.cluster.dialNode(node.id) },
+      server.clock,
+    )
+    const docker = engine.docker()
+    const listed = await docker.listVolumes({ filters: { label: [`${STACK_LABEL}=${stack}`] } }).catch(unlessRefused)
+    const names = asList(listed?.Volumes).map((volume) => asText(asObject(volume).Name))
+    const removed: RemovedVolume[] = []
+    for (const Name of names) {
+      const obstacle = removalObstacle(view, stack, node.id, Name)
+      if (obstacle) {
+        removed.push({ Node, Name, Error: obstacle })
+        continue
+      }
+      try {
+        await docker.getVolume(encodeURIComponent(Name)).remove()
+        removed.push({ Node, Name })
+      } catch (error) {
+        if (!isEngineError(error)) throw error
+        removed.push({ Node, Name, Error: errorMessage(error) })
+      }
+    }
+    return removed
+  } catch (error) {
+    return [{ Node, Name: '', Error: errorMessage(error) }]
+  }
+}

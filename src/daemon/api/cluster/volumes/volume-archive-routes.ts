@@ -1,0 +1,172 @@
+// A volume as a tar stream, for `volume backup` and `volume restore`. A manager finds the volume's node and passes the request on to
+// `/swarmd/node-volumes` there.
+
+import { isVolumeName } from '../../../../api/data-mounts.ts'
+import type { Volume } from '../../../../api/objects.ts'
+import type { Labels } from '../../../../api/spec.ts'
+import { count, type Decoder, decodeBody, labels, object, text } from '../../../../api/validation/decode.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
+import { parseLineage } from '../../../../api/volumes/lineage.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { findVolume, matchingVolumes, requireVolumeRecords } from '../../../../manager/control/volumes/volumes.ts'
+import { find } from '../../../../manager/store/lookup.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { isDown } from '../../../../manager/tasks/slots.ts'
+import { nodeName } from '../../../../manager/volumes/volume-texts.ts'
+import { isLost, lineageOf, settingsOf } from '../../../../manager/volumes/volume-users.ts'
+import { Engine } from '../../../engine/engine.ts'
+import { parseJson } from '../../../engine/engine-json.ts'
+import type { StreamAccess } from '../../access/stream-access.ts'
+import type { VolumeAccess } from '../../access/volume-access.ts'
+import { passThrough } from '../../engine/pass-through.ts'
+import { type Call, parameter, sendJson } from '../../http/call.ts'
+import { callerHeader } from '../../http/caller-header.ts'
+import type { Route } from '../../http/router.ts'
+import type { ServerContext } from '../../server-context.ts'
+
+type Server = ServerContext<StreamAccess & VolumeAccess>
+
+/** What the node needs from the volume's record. */
+interface ArchiveOptions {
+  readonly Stamp?: string
+  readonly Labels?: Labels
+  /** JSON: the lineage of the volume that the archive replaces */
+  readonly Lineage?: string
+  readonly Hook?: string
+  readonly MaxPauseMs?: number
+}
+
+const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
+  Stamp: text,
+  Labels: labels,
+  Lineage: text,
+  Hook: text,
+  MaxPauseMs: count,
+})
+
+interface Place {
+  readonly nodeId: string
+  readonly name: string
+  readonly options: ArchiveOptions
+}
+
+export function volumeArchiveRoutes(server: Server): readonly Route[] {
+  const [path, onNode] = ['/swarmd/volumes/{id}/archive', '/swarmd/node-volumes/{id}/archive']
+  return [
+    {
+      place: 'manager',
+      method: 'GET',
+      path,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      handle: (call, { view }) => passOn(server, call, view, backupPlace),
+    },
+    {
+      place: 'manager',
+      method: 'PUT',
+      path,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      streamsBody: true,
+      handle: (call, { view }) => passOn(server, call, view, restorePlace),
+    },
+    {
+      place: 'node',
+      method: 'GET',
+      path: onNode,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      handle: (call) => backUp(server, call),
+    },
+    {
+      place: 'node',
+      method: 'PUT',
+      path: onNode,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      streamsBody: true,
+      handle: (call) => restore(server, call),
+    },
+  ]
+}
+
+function backupPlace(view: StoreView, input: string): Place {
+  const volume = findVolume(view, input)
+  const { hook, maxPauseMs } = settingsOf(view, [volume])
+  return {
+    nodeId: volume.nodeId,
+    name: volume.spec.Name,
+    options: { Stamp: volume.stamp, Hook: hook, MaxPauseMs: Math.ceil(maxPauseMs) },
+  }
+}
+
+function restorePlace(view: StoreView, input: string): Place {
+  const [node = '', name] = input.split(/\/(.*)/)
+  if (matchingVolumes(view, input).length > 0) {
+    const volume = findVolume(view, input)
+    const { nodeId, spec, move } = volume
+    if (move) throw new CodedError('CONFLICT', `cannot restore the volume ${spec.Name} while it moves`)
+    return { nodeId, name: spec.Name, options: replacing(volume) }
+  }
+  if (name === undefined)
+    throw new CodedError('NO_SUCH_OBJECT', `no node has a volume ${input}: write NODE/${input} to create it`)
+  // With the stamp of a lost volume, the new one takes its place.
+  const [only, ...others] = view.volumesNamed(name)
+  const replaces = only && others.length === 0 && isLost(view, only)
+  return {
+    nodeId: find(view, 'node', node).id,
+    name,
+    options: replaces ? replacing(only) : {},
+  }
+}
+
+function replacing(volume: Volume): ArchiveOptions {
+  const lineage = lineageOf(volume)
+  return { Stamp: volume.stamp, Labels: volume.spec.Labels, ...(lineage && { Lineage: JSON.stringify(lineage) }) }
+}
+
+async function passOn(server: Server, call: Call, view: StoreView, placeOf: typeof backupPlace): Promise<void> {
+  requireVolumeRecords(view)
+  const { nodeId, name, options } = placeOf(view, call.id)
+  const node = view.get('node', nodeId)
+  const shown = `node ${nodeName(view, nodeId)}`
+  if (isDown(node)) throw new CodedError('CONFLICT', `${shown} is down`)
+  if (node?.description.VolumeProblem === undefined)
+    throw new CodedError('CONFLICT', `the swarmd of ${shown} is too old for this`)
+  const engine = new Engine({ kind: 'dialed', name: shown, dial: () => server.cluster.dialNode(nodeId) }, server.clock)
+  call.request.url = `/swarmd/node-volumes/${checkedName(name)}/archive?options=${encodeURIComponent(JSON.stringify(options))}`
+  Object.assign(call.request.headers, callerHeader(call.caller))
+  await passThrough(engine, call.request, call.response, call.method === 'GET' ? call.body : undefined)
+}
+
+function checkedName(name: string): string {
+  if (isVolumeName(name)) return name
+  throw refusal(`${JSON.stringify(name)} is not the name of a volume: use 2 to 255 of the characters [a-zA-Z0-9_.-]`)
+}
+
+function optionsOf(call: Call): ArchiveOptions {
+  return decodeBody(optionsDecoder, parameter(call, 'options') || '{}')
+}
+
+async function backUp(server: Server, call: Call): Promise<void> {
+  const { response, signal } = call
+  const { Stamp: stamp = '', Hook: hook = '', MaxPauseMs: maxPauseMs = 0 } = optionsOf(call)
+  response.setHeader('Content-Type', 'application/x-tar')
+  await server.cluster
+    .nodeVolumes()
+    .backUp({ name: checkedName(call.id), stamp }, { hook, maxPauseMs }, response, signal)
+  response.end()
+}
+
+async function restore(server: Server, call: Call): Promise<void> {
+  const { Stamp: stamp = '', Labels = {}, Lineage } = optionsOf(call)
+  const lost = parseLineage(parseJson(Lineage ?? 'null'))
+  const KeptAs = await server.cluster
+    .nodeVolumes()
+    .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost }, call.request, call.signal)
+  sendJson(call, 200, { KeptAs })
+}

@@ -1,0 +1,133 @@
+// `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
+
+import type { Action } from '../../../../api/rbac/rights.ts'
+import { list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
+import type { VolumeClaimJson } from '../../../../api/volumes/json.ts'
+import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
+import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
+import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
+import { claimVolume } from '../../../../manager/control/volumes/volume-claims.ts'
+import {
+  type MaintenanceContext,
+  pruneVolumes,
+  removeVolume,
+  surveyAll,
+} from '../../../../manager/control/volumes/volume-maintenance.ts'
+import {
+  copyVolume,
+  findVolume,
+  moveVolume,
+  recoverVolume,
+  requireVolumeRecords,
+  stopMove,
+  volumeRenderer,
+} from '../../../../manager/control/volumes/volumes.ts'
+import type { VolumeAccess } from '../../access/volume-access.ts'
+import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../../http/call.ts'
+import type { Route } from '../../http/router.ts'
+import type { ManagerState } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+import { dockerVolumeRoutes } from './docker-volume-routes.ts'
+
+/** Measuring reads every directory, so repeated listings share their sizes. */
+const SIZE_AGE_MS = 5_000
+
+const claimDecoder = object<VolumeClaimJson>({
+  Name: text,
+  Node: text,
+  Slots: listOf(object<NonNullable<VolumeClaimJson['Slots']>[number]>({ Service: text, Slot: taskCount })),
+})
+
+export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
+  const route = (
+    method: string,
+    path: string,
+    action: Action,
+    handle: (call: Call, context: MaintenanceContext) => Promise<void>,
+  ): Route => ({
+    place: 'leader',
+    method,
+    path,
+    action,
+    object: 'volume',
+    handle: async (call, state) => {
+      requireVolumeRecords(state.view)
+      const context = maintenanceOf(server, state, call)
+      // A survey makes every node's engine measure its volumes.
+      if (flagParameter(call, 'refresh') && call.rights.role === 'admin') await surveyAll(context, SIZE_AGE_MS)
+      await handle(call, context)
+    },
+  })
+  return [
+    ...dockerVolumeRoutes(server),
+    route('GET', '/swarmd/volumes', 'read', list),
+    route('GET', '/swarmd/volumes/{id}', 'read', async (call, context) => show(call, context, call.id)),
+    route('POST', '/swarmd/volumes/{id}/move', 'administer', move),
+    route('DELETE', '/swarmd/volumes/{id}/move', 'administer', async (call, context) => {
+      await stopMove(context, call.id)
+      sendEmpty(call, 204)
+    }),
+    route('POST', '/swarmd/volumes/{id}/copy', 'administer', async (call, context) => {
+      await copyVolume(context, call.id, parameter(call, 'node'))
+      show(call, context, call.id)
+    }),
+    route('POST', '/swarmd/volumes/{id}/use', 'administer', async (call, context) =>
+      sendJson(call, 200, await useVolume(context, call.id)),
+    ),
+    route('POST', '/swarmd/volume-claims', 'administer', async (call, context) => {
+      await claimVolume(context, decodeJson(call, claimDecoder))
+      sendEmpty(call, 204)
+    }),
+    route('DELETE', '/swarmd/volumes/{id}', 'administer', async (call, context) => {
+      await removeVolume(context, call.id, flagParameter(call, 'force'))
+      sendEmpty(call, 204)
+    }),
+    route('POST', '/swarmd/volumes/prune', 'administer', async (call, context) =>
+      sendJson(call, 200, await pruneVolumes(context)),
+    ),
+    route('GET', '/swarmd/volume-check', 'administer', async (call, context) =>
+      sendJson(call, 200, await checkVolumes(context)),
+    ),
+  ]
+}
+
+export function maintenanceOf(
+  server: ServerContext<VolumeAccess>,
+  state: ManagerState,
+  call: Call,
+): MaintenanceContext {
+  return { ...controlOf(server, state, call), ...server.cluster.volumeLoops(), signal: call.signal }
+}
+
+function rendererOf({ view, keeper, clock }: MaintenanceContext): ReturnType<typeof volumeRenderer> {
+  return volumeRenderer(view, (id) => keeper.transferOf(id), clock.wallMs())
+}
+
+function show(call: Call, context: MaintenanceContext, id: string): void {
+  sendJson(call, 200, rendererOf(context)(findVolume(context.view, id)))
+}
+
+async function list(call: Call, context: MaintenanceContext): Promise<void> {
+  const filters = parseFilters(parameter(call, 'filters'), ['label', 'name', 'node', 'state'])
+  const render = rendererOf(context)
+  function* items(): Iterable<string> {
+    for (const volume of context.view.list('volume')) {
+      const { Name, Labels } = volume.spec
+      if (volume.storage === 'shared' || !beginsWithOne(filters, 'name', Name) || !hasLabels(filters, 'label', Labels))
+        continue
+      const json = render(volume)
+      const isOnNode = equalsOne(filters, 'node', json.Node) || equalsOne(filters, 'node', json.NodeID)
+      if (isOnNode && equalsOne(filters, 'state', json.State)) yield JSON.stringify(json)
+    }
+  }
+  await sendList(call, context.clock, items())
+}
+
+async function move(call: Call, context: MaintenanceContext): Promise<void> {
+  const node = parameter(call, 'node')
+  if (node === '') throw refusal('the parameter node is necessary')
+  const { id } = findVolume(context.view, call.id)
+  await (flagParameter(call, 'fromCopy') ? recoverVolume : moveVolume)(context, id, node)
+  show(call, context, id)
+}
