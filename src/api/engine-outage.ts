@@ -1,4 +1,4 @@
-// What it means for a node that its Docker Engine has stopped or hangs, while its swarmd runs (worker/engine-watch.ts).
+// What it means for a node that its Docker Engine has stopped or hangs, while its swarmd runs (worker/tasks/engine-watch.ts).
 
 import type { NodeDescription } from './spec.ts'
 

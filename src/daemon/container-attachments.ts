@@ -6,9 +6,9 @@ import type { AttachmentRequest } from '../api/dispatcher.ts'
 import type { Network, Task } from '../api/objects.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import type { Attached } from '../worker/attachments.ts'
 import type { AttachedContainer } from '../worker/docker/attachments-in-use.ts'
 import type { ContainerNetworks, NetworkNeeds } from '../worker/docker/task-networks.ts'
+import type { Attached } from '../worker/network/attachments.ts'
 import type { AttachmentAccess } from './api/access/network-access.ts'
 
 const SHORT_ID_LENGTH = 12

@@ -3,7 +3,7 @@
 import { addAbortSignal, PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { PlanJson } from '../api/images/commands.ts'
-import type { NodeImages } from '../worker/serve-command.ts'
+import type { NodeImages } from '../worker/streams/serve-command.ts'
 import { rewriteArchive } from './api/cluster/images/image-archive.ts'
 import { listingText } from './api/cluster/images/image-contents.ts'
 import { loadImage, saveImage } from './api/engine/image-store.ts'

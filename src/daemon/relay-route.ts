@@ -9,7 +9,7 @@ import { RELAY_PATH } from '../lib/net/connection.ts'
 import { splitAddress, TCP_KEEP_ALIVE_MS } from '../lib/net/tls.ts'
 import { refuseUpgrade } from '../lib/net/ws-connection.ts'
 import type { Clock } from '../lib/time/clock.ts'
-import { spliced } from '../worker/node-stream.ts'
+import { spliced } from '../worker/streams/node-stream.ts'
 import type { ControlPort } from './control-port.ts'
 
 /** shorter than a worker's timeout, so that the worker learns the reason */

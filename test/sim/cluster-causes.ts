@@ -3,7 +3,7 @@
 
 import type { Task } from '../../src/api/objects.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
-import { UNHEALTHY } from '../../src/worker/next-step.ts'
+import { UNHEALTHY } from '../../src/worker/tasks/next-step.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import type { Behaviour } from './simulated-engine.ts'

@@ -7,7 +7,7 @@ import {
   type WorkerChange,
   type WorkerState,
   type WorkerStorage,
-} from '../../src/worker/worker-storage.ts'
+} from '../../src/worker/storage/worker-storage.ts'
 
 export class SimulatedWorkerStorage implements WorkerStorage {
   readonly #records: RecordStore

@@ -4,8 +4,8 @@
 import { type HookPhase, taskHooks } from '../../src/api/hooks/task-hooks.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { type Clock, sleep } from '../../src/lib/time/clock.ts'
+import { type HookEnd, hookError } from '../../src/worker/docker/hook-error.ts'
 import { stepAborted, taskFailed } from '../../src/worker/executor.ts'
-import { type HookEnd, hookError } from '../../src/worker/hook-error.ts'
 
 interface Run {
   readonly endMs: number

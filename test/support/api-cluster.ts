@@ -32,7 +32,7 @@ import type { Transaction } from '../../src/manager/store/types.ts'
 import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import type { StoredSnapshot } from '../../src/raft/raft-storage.ts'
-import type { OwnData } from '../../src/worker/own-data.ts'
+import type { OwnData } from '../../src/worker/tasks/own-data.ts'
 import { noExternalCa } from './no-external-ca.ts'
 import { aCluster, aNode } from './objects.ts'
 

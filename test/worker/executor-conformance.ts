@@ -9,7 +9,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Clock } from '../../src/lib/time/clock.ts'
 import type { Executor, ObservedContainer } from '../../src/worker/executor.ts'
-import { TaskManager } from '../../src/worker/task-manager.ts'
+import { TaskManager } from '../../src/worker/tasks/task-manager.ts'
 import { makeResolvedTask } from './task-factory.ts'
 
 /** Tasks that behave the same on every executor. */

@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { WorkerMessage } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
-import { ImageRequests } from '../../src/worker/image-requests.ts'
+import { ImageRequests } from '../../src/worker/images/image-requests.ts'
 
 t.test('an older leader gets no request, and the task names the cause', async (t) => {
   const [requests, sent] = [new ImageRequests(), [] as WorkerMessage[]]

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { type Attempt, ManagerPicker } from '../../src/worker/manager-picker.ts'
+import { type Attempt, ManagerPicker } from '../../src/worker/session/manager-picker.ts'
 
 t.test('only a leader that is named again after a failed attempt counts as busy', async (t) => {
   const picker = new ManagerPicker({ random: new SeededRandom(1), managers: [{ nodeId: 'm1', address: 'm1:2377' }] })

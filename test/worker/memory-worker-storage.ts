@@ -8,7 +8,7 @@ import {
   type WorkerChange,
   type WorkerState,
   type WorkerStorage,
-} from '../../src/worker/worker-storage.ts'
+} from '../../src/worker/storage/worker-storage.ts'
 
 export class MemoryWorkerStorage implements WorkerStorage {
   readonly #records = new Map<string, Uint8Array>()

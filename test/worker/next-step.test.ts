@@ -5,7 +5,7 @@ import t from 'tap'
 import type { TaskStatus } from '../../src/api/objects.ts'
 import { compareTaskStates, isTerminal, TASK_STATES, type TaskState } from '../../src/api/spec.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
-import { failure, nextStep, type TaskView } from '../../src/worker/next-step.ts'
+import { failure, nextStep, type TaskView } from '../../src/worker/tasks/next-step.ts'
 
 const container = (over: Partial<ObservedContainer> = {}): ObservedContainer => ({
   taskId: 't1',

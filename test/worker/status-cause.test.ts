@@ -5,7 +5,7 @@ import type { TaskStatus } from '../../src/api/objects.ts'
 import type { TaskState } from '../../src/api/spec.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
-import { type CauseView, secretsOf, statusCause, unhealthyCause } from '../../src/worker/status-cause.ts'
+import { type CauseView, secretsOf, statusCause, unhealthyCause } from '../../src/worker/tasks/status-cause.ts'
 import { makeResolvedTask, makeSecret, makeTask } from './task-factory.ts'
 
 const outOfMemory = { LimitBytes: 1024 }

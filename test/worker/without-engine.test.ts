@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { RestartPolicy } from '../../src/api/spec.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
-import { type Outcome, outcomeWithoutEngine } from '../../src/worker/without-engine.ts'
+import { type Outcome, outcomeWithoutEngine } from '../../src/worker/tasks/without-engine.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 
 const CONTAINER: ObservedContainer = {

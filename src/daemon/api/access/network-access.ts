@@ -3,8 +3,8 @@
 import type { AttachmentRequest } from '../../../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../../api/network-check.ts'
 import type { DesiredState } from '../../../overlay/records/desired-state.ts'
-import type { Attached } from '../../../worker/attachments.ts'
 import type { ContainerNetworks, NetworkNeeds } from '../../../worker/docker/task-networks.ts'
+import type { Attached } from '../../../worker/network/attachments.ts'
 
 /** Attaches plain containers (`docker run --network`, not tasks of services) to the cluster's networks. */
 export interface AttachmentAccess {

@@ -1,7 +1,7 @@
 // How this machine leaves its cluster, and the data that holds it back.
 
 import type { HoldJson } from '../../../api/retirement.ts'
-import type { OwnData } from '../../../worker/own-data.ts'
+import type { OwnData } from '../../../worker/tasks/own-data.ts'
 
 export interface RetirementAccess {
   leave(force: boolean): Promise<void>

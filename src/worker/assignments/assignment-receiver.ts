@@ -1,0 +1,119 @@
+// Acts on the leader's assignments: stores them, hands tasks to the task manager and records to the data plane, and reports the statuses
+// that the leader lacks.
+
+import { ATTACHMENT_MESSAGES, isAttachment, isFenced } from '../../api/object-facts.ts'
+import type { Task, TaskStatus } from '../../api/objects.ts'
+import { type Holdings, statusDigest } from '../../api/resumption.ts'
+import { compareTaskStates } from '../../api/spec.ts'
+import type { Log } from '../../lib/log.ts'
+import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
+import type { DataPlaneLink } from '../network/data-plane-link.ts'
+import type { LeaderContact } from '../session/leader-contact.ts'
+import type { Session } from '../session/session.ts'
+import type { StatusSender } from '../session/status-sender.ts'
+import type { StorageWriter } from '../storage/storage-writer.ts'
+import type { WorkerChange } from '../storage/worker-storage.ts'
+import type { TaskManager } from '../tasks/task-manager.ts'
+import { type AssignmentSet, type AssignmentsMessage, replacesObjects } from './assignment-set.ts'
+
+export interface AssignmentReceiverOptions {
+  readonly assignments: AssignmentSet
+  readonly tasks: TaskManager
+  readonly link: DataPlaneLink
+  readonly statuses: StatusSender
+  readonly writer: StorageWriter
+  readonly contact: LeaderContact
+  readonly clock: Clock
+  readonly log: Log
+  /** false for a manager that is too old to send data plane records */
+  readonly sendsRecords: () => boolean
+  /** Called when the worker knows all of its tasks. */
+  readonly onComplete: () => void
+}
+
+export class AssignmentReceiver {
+  readonly #options: AssignmentReceiverOptions
+  /** Only the complete assignments count as the answer to `hello`, because they may say that a waiting task must not start. */
+  #helloAnswered: () => void = () => {}
+
+  constructor(options: AssignmentReceiverOptions) {
+    this.#options = options
+  }
+
+  /** Call this just before `hello` is sent. @returns what `hello` tells the leader */
+  beginSession(): Holdings {
+    const { assignments, tasks, link, contact } = this.#options
+    assignments.beginSession()
+    link.beginSession()
+    this.#helloAnswered = contact.sent()
+    const known = assignments.tasks().map(({ id, status }) => ({ id, status: tasks.status(id) ?? status }))
+    return { digests: assignments.digests(), statuses: statusDigest(known) }
+  }
+
+  receive(message: AssignmentsMessage, session: Session): void {
+    const { assignments, tasks, link, statuses, writer, log, sendsRecords, onComplete } = this.#options
+    const change = assignments.apply(message)
+    if (change === 'more') return
+    if (change === 'gap') {
+      log.warn({ sequence: message.sequence }, 'an assignment message is missing: requesting the complete set')
+      session.send({ kind: 'resync' })
+      return
+    }
+    const changes: WorkerChange[] = [
+      ...change.removed.map((key) => ({ kind: 'removed' as const, key })),
+      ...change.set.map((assigned) => ({ kind: 'assigned' as const, assigned })),
+    ]
+    if (!message.quiet) writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
+    else if (changes.length > 0) writer.addDurable(changes, () => {})
+    for (const key of change.removed)
+      if (key.kind === 'task') {
+        statuses.drop(key.id)
+        tasks.unassign(key.id)
+      }
+    // `assignments` already contains the secrets, configs and networks to which these tasks refer.
+    for (const assigned of change.set) {
+      if (assigned.kind !== 'task') continue
+      if (isFenced(assigned.task)) session.endLongPause()
+      if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
+      else tasks.assign(assigned.task)
+    }
+    // No task waits for a network, which comes with the first task on it.
+    if (change.set.some(({ kind }) => kind !== 'task' && kind !== 'network')) tasks.pokeAll()
+    // The records follow the tasks, because the tasks decide which addresses are still in use. Under an older manager, the data plane keeps
+    // the records that it has.
+    if (sendsRecords()) link.accept({ ...change, ...change.records }, message.sequence)
+    if (!message.quiet) link.answer()
+    if (!change.complete) return
+    this.#helloAnswered()
+    // The leader leaves out the objects only if it has every status.
+    if (replacesObjects(change)) this.#reportNews()
+    tasks.confirm()
+    onComplete()
+  }
+
+  /** The attachment of a plain container (`docker run --network`) runs at once, because the worker starts no container for it. */
+  #reportAttached({ id, status, desiredState }: Task): void {
+    const { statuses, clock } = this.#options
+    if (compareTaskStates(status.state, 'running') >= 0 || compareTaskStates(desiredState, 'running') > 0) return
+    statuses.add(id, {
+      ...status,
+      state: 'running',
+      message: ATTACHMENT_MESSAGES.runs,
+      timestamp: formatTime(clock.wallMs()),
+    })
+  }
+
+  /** A new leader may lack even statuses that an earlier leader has acknowledged. */
+  #reportNews(): void {
+    const { assignments, tasks, statuses } = this.#options
+    for (const task of assignments.tasks()) {
+      const status = tasks.status(task.id)
+      if (status && isNewer(status, task.status)) statuses.add(task.id, status)
+    }
+  }
+}
+
+function isNewer(ours: TaskStatus, theirs: TaskStatus): boolean {
+  const rank = compareTaskStates(ours.state, theirs.state)
+  return rank > 0 || (rank === 0 && parseTime(ours.timestamp) > parseTime(theirs.timestamp))
+}

@@ -1,0 +1,99 @@
+// Fetches the images that the leader has named for the updates under way, a few at a time, and reports the results that it asks for.
+
+import type { NextImage } from '../../api/images/next-image.ts'
+import type { NextImageReport } from '../../api/objects.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import type { Scope } from '../../lib/async/scope.ts'
+import { AssertionError, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { Limiter } from '../docker/limiter.ts'
+import type { Executor } from '../executor.ts'
+
+export interface ImagePrefetcherOptions {
+  readonly executor: Pick<Executor, 'fetchImage'>
+  readonly report: (taskId: string, report: NextImageReport) => void
+  /** Its owner closes it, after `set([])`. */
+  readonly scope: Scope
+  readonly clock: Clock
+  readonly log: Log
+}
+
+interface Fetch {
+  command: NextImage
+  readonly abort: AbortController
+  /** as in NextImageReport; undefined until the first attempt has ended */
+  error: string | undefined
+}
+
+/** The pulls of tasks that start now need the line more. */
+const AT_ONCE = 2
+const RETRY_MS = { first: 15_000, max: 300_000 }
+
+export class ImagePrefetcher {
+  readonly #options: ImagePrefetcherOptions
+  readonly #limiter = new Limiter(AT_ONCE)
+  readonly #fetches = new Map<string, Fetch>()
+
+  constructor(options: ImagePrefetcherOptions) {
+    this.#options = options
+  }
+
+  get commands(): readonly NextImage[] {
+    return [...this.#fetches.values()].map(({ command }) => command)
+  }
+
+  /** Replaces all commands. A fetch that has no command any more is cancelled. */
+  set(commands: readonly NextImage[]): void {
+    const wanted = new Map(commands.map((command) => [keyOf(command), command]))
+    for (const [key, { abort }] of this.#fetches) {
+      if (wanted.has(key)) continue
+      abort.abort()
+      this.#fetches.delete(key)
+    }
+    for (const [key, command] of wanted) {
+      const known = this.#fetches.get(key)
+      const fetch = known ?? { command, abort: new AbortController(), error: undefined }
+      fetch.command = command
+      this.#fetches.set(key, fetch)
+      if (known) this.#report(fetch)
+      else this.#options.scope.spawn('next image', () => this.#run(fetch))
+    }
+  }
+
+  async #run(fetch: Fetch): Promise<void> {
+    const { signal } = fetch.abort
+    for (let retries = 0; !signal.aborted; retries++) {
+      const work = fetch.command.reportIn.length > 0 ? 'finish' : 'begin'
+      if (await this.#limiter.run(work, async () => signal.aborted || this.#attempt(fetch))) return
+      await sleep(this.#options.clock, backoffMs(RETRY_MS, retries), signal)
+    }
+  }
+
+  /** @returns whether the result is final */
+  async #attempt(fetch: Fetch): Promise<boolean> {
+    const { executor, log } = this.#options
+    const { command, abort } = fetch
+    try {
+      const missing = await executor.fetchImage?.(command, abort.signal)
+      if (abort.signal.aborted) return true
+      fetch.error = missing?.problem ?? ''
+      this.#report(fetch)
+      // A registry may lock an account whose wrong password is repeated.
+      return !missing || missing.isRefused
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      if (!abort.signal.aborted)
+        log.warn({ image: command.image, err: errorMessage(error) }, 'could not fetch an image')
+      return false
+    }
+  }
+
+  #report({ command: { reportIn, specVersion }, error }: Fetch): void {
+    if (error !== undefined) for (const taskId of reportIn) this.#options.report(taskId, { specVersion, error })
+  }
+}
+
+function keyOf({ serviceId, image, registryAuth, policy }: NextImage): string {
+  return [serviceId, image, registryAuth, policy].join('\n')
+}

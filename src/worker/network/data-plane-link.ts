@@ -1,0 +1,258 @@
+// Passes the managers' data plane records to this node's data plane, and tells the managers which records it has applied. The records are
+// kept only in memory: swarmd-net has its own copy on disk, and uses it until a manager has sent a complete set. So no record is removed
+// while no manager can be reached.
+
+import { isDeepStrictEqual } from 'node:util'
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../../api/data-plane.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/node-ranges.ts'
+import type { Task, TaskStatus } from '../../api/objects.ts'
+import { sectionOf } from '../../api/resumption.ts'
+import { isTerminal } from '../../api/spec.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import type { DataPlane } from '../../overlay/control/client.ts'
+import { type DesiredChange, type DesiredState, DesiredStore, type Self } from '../../overlay/records/desired-state.ts'
+
+export interface RecordChange {
+  /** true: `set` replaces all earlier records */
+  readonly complete: boolean
+  /** if given, a complete set replaces only the records of these sections */
+  readonly outdated?: ReadonlySet<string> | undefined
+  readonly set: readonly DataPlaneRecord[]
+  readonly removed: readonly DataPlaneKey[]
+}
+
+export interface DataPlaneLinkOptions {
+  readonly nodeId: string
+  readonly dataPlane: Pick<DataPlane, 'apply'>
+  readonly clock: Clock
+  readonly log: Log
+  /** called after `answer`, when the kernel has applied all records up to this sequence number of the current session */
+  readonly onProgrammed: (sequence: number) => void
+  /**
+   * Returns a test, valid for the moment, of whether another task's container on this node still uses an end point's
+   * address. The end point is then held back until that container has ended.
+   */
+  readonly occupancy: () => (endpoint: OverlayEndpoint) => boolean
+}
+
+const RETRY_MS = { first: 100, max: 5_000 }
+
+export class DataPlaneLink {
+  readonly #options: DataPlaneLinkOptions
+  readonly #wanted = new DesiredStore()
+  /** by the id in the record's key, which no other record has */
+  readonly #dirty = new Map<string, DataPlaneKey>()
+  /** new end points whose address is still used by another container on this node */
+  readonly #held = new Map<string, DataPlaneKey>()
+  /** end points that serve by their records, although their task on this node has failed */
+  readonly #failed = new Set<string>()
+  #dataPathPort = DEFAULT_DATA_PATH_PORT
+  #ranges = DEFAULT_NODE_RANGES
+  #everythingKnown = false
+  #sendComplete = true
+  #revision: number
+  /** the last sequence number of this session, and the last one that the data plane has applied */
+  #sequence = 0
+  #programmed = 0
+  /** the last sequence number for which the manager wants an answer */
+  #asked = 0
+  #session = 0
+  #wake = (): void => {}
+
+  constructor(options: DataPlaneLinkOptions) {
+    this.#options = options
+    // Start with the wall time, so that revisions are higher than those of earlier runs of this worker.
+    this.#revision = options.clock.wallMs()
+  }
+
+  get records(): DesiredState {
+    return this.#wanted.state
+  }
+
+  /** Takes the cluster's settings that concern the data plane. */
+  setSettings(port: number, ranges: NodeRanges): void {
+    if (port === this.#dataPathPort && isDeepStrictEqual(ranges, this.#ranges)) return
+    this.#dataPathPort = port
+    this.#ranges = ranges
+    this.#sendComplete = true
+    this.#wake()
+  }
+
+  /** Starts a new session, in which sequence numbers begin again. */
+  beginSession(): void {
+    this.#session++
+    this.#sequence = 0
+    this.#programmed = 0
+    this.#asked = 0
+  }
+
+  /** Processes the records of the assignment message `sequence`. */
+  accept(change: RecordChange, sequence: number): void {
+    const { complete, set, removed } = change
+    if (!complete && !this.#everythingKnown) return
+    if (!complete && set.length === 0 && removed.length === 0) return
+    const changes = complete ? this.#differenceTo(change) : change
+    for (const key of this.#wanted.apply({ self: undefined, revision: 0, ...changes })) this.#dirty.set(key.id, key)
+    this.#everythingKnown = true
+    this.#sequence = sequence
+    if (complete) this.#programmed = 0
+    this.#wake()
+  }
+
+  /** Calls `onProgrammed` when the kernel has all records that were accepted so far. */
+  answer(): void {
+    this.#asked = this.#sequence
+    this.#wake()
+  }
+
+  /** Call this when a container has ended: the addresses of held end points may be free now. */
+  released(): void {
+    if (this.#held.size === 0) return
+    for (const [id, key] of this.#held) this.#dirty.set(id, key)
+    this.#held.clear()
+    this.#wake()
+  }
+
+  /** Tells the data plane of a task that cannot serve, because there may be no leader to withdraw it. */
+  statusChanged({ id: taskId, attachments }: Task, { state, error, isNotReady }: TaskStatus): void {
+    const hasFailed = state === 'running' ? error !== '' || isNotReady === true : isTerminal(state)
+    for (const id of attachments.map(({ networkId }) => `${taskId}/${networkId}`)) {
+      if (hasFailed === this.#failed.has(id) || !this.records.endpoints.get(id)?.serving) continue
+      if (!this.#failed.delete(id)) this.#failed.add(id)
+      this.#dirty.set(id, { kind: 'end-point', id })
+      this.#wake()
+    }
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const stop = (): void => this.#wake()
+    signal.addEventListener('abort', stop, { once: true })
+    for (let failures = 0; !signal.aborted; ) {
+      const self = this.#self()
+      const session = this.#session
+      const sequence = this.#sequence
+      if (!self || !this.#everythingKnown || !(this.#sendComplete || this.#dirty.size > 0)) {
+        if (self && this.#everythingKnown) this.#tell(session, sequence)
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve
+          if (signal.aborted) resolve()
+        })
+        continue
+      }
+      const change = this.#take(self)
+      try {
+        // `apply` waits until the data plane runs, which may take forever. So an abort must end the wait.
+        await unlessAborted(this.#options.dataPlane.apply(change), signal)
+        if (signal.aborted) return
+        failures = 0
+        this.#tell(session, sequence)
+      } catch (error) {
+        // It is unknown which records were applied before the error, so send the complete state next.
+        this.#sendComplete = true
+        if (signal.aborted) return
+        if (failures % 20 === 0)
+          this.#options.log.warn(
+            { err: errorMessage(error) },
+            'could not send changes to the data plane, will try again',
+          )
+        // Managers wait until no node sends traffic to a withdrawn end point. A node without a data plane sends none,
+        // so it confirms at once.
+        if (errorCode(error) === 'DATA_PLANE_UNAVAILABLE') this.#tell(session, sequence)
+        await sleep(this.#options.clock, backoffMs(RETRY_MS, failures++), signal)
+      }
+    }
+  }
+
+  #tell(session: number, sequence: number): void {
+    if (session !== this.#session || sequence <= this.#programmed || this.#asked <= this.#programmed) return
+    this.#programmed = sequence
+    this.#options.onProgrammed(sequence)
+  }
+
+  #self(): Self | undefined {
+    const { nodeId } = this.#options
+    const peer = this.#wanted.state.peers.get(nodeId)
+    const ranges = isDeepStrictEqual(this.#ranges, DEFAULT_NODE_RANGES) ? {} : { ranges: this.#ranges }
+    return peer && { nodeId, number: peer.number, address: peer.address, dataPathPort: this.#dataPathPort, ...ranges }
+  }
+
+  #take(self: Self): DesiredChange {
+    const complete = this.#sendComplete
+    this.#sendComplete = false
+    const set: DataPlaneRecord[] = []
+    const removed: DataPlaneKey[] = []
+    if (complete) this.#held.clear()
+    const isOccupied = this.#options.occupancy()
+    for (const key of complete ? this.#keys() : this.#dirty.values()) {
+      const record = this.#get(key)
+      if (record?.kind !== 'end-point' || !record.endpoint.serving) this.#failed.delete(key.id)
+      if (!record) removed.push(key)
+      else if (record.kind === 'end-point' && isOccupied(record.endpoint)) {
+        this.#held.set(key.id, key)
+        removed.push(key)
+      } else if (record.kind === 'end-point' && this.#failed.has(key.id))
+        set.push({ ...record, endpoint: { ...record.endpoint, doubt: 'dead' } })
+      else set.push(record)
+      if (!record) this.#held.delete(key.id)
+    }
+    this.#dirty.clear()
+    return { self, revision: ++this.#revision, complete, set, removed: complete ? [] : removed }
+  }
+
+  #get({ kind, id }: DataPlaneKey): DataPlaneRecord | undefined {
+    const { peers, networks, endpoints, services } = this.#wanted.state
+    switch (kind) {
+      case 'peer': {
+        const peer = peers.get(id)
+        return peer && { kind, peer }
+      }
+      case 'overlay-network': {
+        const network = networks.get(id)
+        return network && { kind, network }
+      }
+      case 'end-point': {
+        const endpoint = endpoints.get(id)
+        return endpoint && { kind, endpoint }
+      }
+      case 'overlay-service': {
+        const service = services.get(id)
+        return service && { kind, service }
+      }
+    }
+  }
+
+  /** Turns a complete set into an increment: most of its records are usually known already. */
+  #differenceTo({ set: all, outdated }: RecordChange): RecordChange {
+    const isReplaced = (record: DataPlaneRecord): boolean => outdated?.has(sectionOf(record)) ?? true
+    const replaced = outdated?.size === 0 ? [] : this.#wanted.records().filter(isReplaced)
+    const gone = new Map(replaced.map(dataPlaneKey).map((key) => [key.id, key]))
+    const set = all.filter((record) => {
+      const key = dataPlaneKey(record)
+      return !gone.delete(key.id) || !isDeepStrictEqual(this.#get(key), record)
+    })
+    return { complete: false, set, removed: [...gone.values()] }
+  }
+
+  #keys(): readonly DataPlaneKey[] {
+    return this.#wanted.records().map(dataPlaneKey)
+  }
+}
+
+/** Waits for `work`, but only until `signal` aborts. */
+async function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  let leave = (): void => {}
+  const left = new Promise<void>((resolve) => {
+    leave = resolve
+    signal.addEventListener('abort', leave, { once: true })
+  })
+  try {
+    await Promise.race([work, left])
+  } finally {
+    signal.removeEventListener('abort', leave)
+  }
+}

@@ -1,0 +1,40 @@
+// Tells the leader how this node's network is: the data plane's last report, with the problems that only swarmd knows.
+
+import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
+
+export class DataPlaneReporter {
+  readonly #send: (report: DataPlaneReport) => boolean
+  #fromDataPlane: DataPlaneReport | undefined
+  #ownProblems: readonly DataPlaneProblem[] = []
+  #report: DataPlaneReport | undefined
+  #sent: DataPlaneReport | undefined
+
+  /** @param send returns false if no manager can take the report now */
+  constructor(send: (report: DataPlaneReport) => boolean) {
+    this.#send = send
+  }
+
+  onReport(report: DataPlaneReport): void {
+    this.#fromDataPlane = report
+    this.#report = { ...report, problems: [...this.#ownProblems, ...report.problems].slice(0, MAX_REPORTED) }
+    this.flush()
+  }
+
+  setOwnProblems(problems: readonly DataPlaneProblem[]): void {
+    if (problems.length + this.#ownProblems.length === 0) return
+    this.#ownProblems = problems
+    if (this.#fromDataPlane) this.onReport(this.#fromDataPlane)
+  }
+
+  /** Returns the report for the first message of a session, and counts it as sent. */
+  takeForHello(): DataPlaneReport | undefined {
+    this.#sent = this.#report
+    return this.#report
+  }
+
+  /** Sends the report, unless the leader already has it. */
+  flush(): void {
+    const report = this.#report
+    if (report && report !== this.#sent && this.#send(report)) this.#sent = report
+  }
+}

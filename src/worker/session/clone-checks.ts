@@ -1,0 +1,124 @@
+// What a machine does about being a clone (api/clones.ts), apart from its session.
+
+import { CLONE_REPORT_MS } from '../../api/clones.ts'
+import {
+  DISPATCHER_PROTOCOL_VERSION,
+  type ManagerAddress,
+  type ManagerMessage,
+  type WorkerMessage,
+} from '../../api/dispatcher.ts'
+import { unlessAborted } from '../../lib/async/scope.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
+import { encode } from '../../lib/encoding/codec.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { type Connection, type Dialer, isUnreachable } from '../../lib/net/connection.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { dialManager } from './dial-manager.ts'
+import { readFrame } from './read-frame.ts'
+
+export interface CloneCheckOptions {
+  readonly nodeId: string
+  readonly managers: readonly ManagerAddress[]
+  readonly dialer: Dialer
+  readonly clock: Clock
+}
+
+/** It delays the start of a manager whose last address is silent, or that reaches no other manager. */
+const SILENCE_MS = 1_000
+const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>(['redirect'])
+
+export function cloneError(nodeId: string): CodedError {
+  return new CodedError(
+    'NODE_CLONED',
+    `this machine is a clone: another one is already node ${nodeId}, so this one runs no tasks. Check with "node ls" on a manager that the other machine is the one to keep. To make this one a node of its own, run "swarm leave --force" here, then join with a token`,
+  )
+}
+
+/**
+ * Call this before the node's manager listens: two members with one id would break Raft's promises, and the clone of an only manager
+ * meets no leader that could refuse it. Looks at the address that this node remembers as its own, and at the one that another manager has.
+ * @throws {CodedError} NODE_CLONED
+ */
+export async function requireNoOtherSelf(options: CloneCheckOptions, signal: AbortSignal): Promise<void> {
+  const { nodeId, managers } = options
+  const own = (all: readonly ManagerAddress[]): ManagerAddress | undefined => all.find((one) => one.nodeId === nodeId)
+  const remembered = own(managers)
+  const asTold = async (): Promise<boolean> => {
+    const told = own(await askForManagers(options, signal))
+    return told?.address !== remembered?.address && (await answersAt(told, options, signal))
+  }
+  const found = await Promise.all([answersAt(remembered, options, signal), asTold()])
+  if (found.includes(true)) throw cloneError(nodeId)
+}
+
+/** Tells the managers that this clone still runs, until `signal` aborts. */
+export async function reportClone(options: CloneCheckOptions, address: string, signal: AbortSignal): Promise<void> {
+  const { managers, dialer, clock } = options
+  const tell = async (manager: ManagerAddress): Promise<void> => {
+    const connection = await dialManager(dialer, { manager, path: '/session', signal })
+    if (connection instanceof CodedError) return
+    connection.listen({ onMessage: () => {}, onClose: () => {} })
+    sendIfOpen(connection, { kind: 'clone', address })
+    connection.close()
+  }
+  while (!signal.aborted) await Promise.all([...managers.map(tell), sleep(clock, CLONE_REPORT_MS, signal)])
+}
+
+/** The dial succeeds only if the other side has this node's certificate. */
+async function answersAt(
+  manager: ManagerAddress | undefined,
+  { dialer }: CloneCheckOptions,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (!manager) return false
+  try {
+    ;(await dialer.dial({ ...manager, path: '/session', timeoutMs: SILENCE_MS, signal })).close()
+    return true
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+    if (error.code !== 'CONNECTION_TIMEOUT' || isUnreachable(error)) return false
+  }
+  // Somebody listens there, and is slow.
+  const connection = await dialManager(dialer, { manager, path: '/session', isBusy: true, signal })
+  if (connection instanceof CodedError) return false
+  connection.close()
+  return true
+}
+
+/** The first answer of another manager; empty if none comes in time. */
+function askForManagers(options: CloneCheckOptions, signal: AbortSignal): Promise<readonly ManagerAddress[]> {
+  const { nodeId, managers, dialer, clock } = options
+  return withinTime(clock, SILENCE_MS, signal, async (limited) => {
+    const over = new AbortController()
+    const ask = async (manager: ManagerAddress): Promise<readonly ManagerAddress[]> => {
+      const connection = await dialManager(dialer, { manager, path: '/session', signal: over.signal })
+      if (connection instanceof CodedError) throw connection
+      try {
+        return (await unlessAborted(managersFrom(connection), over.signal)) ?? []
+      } finally {
+        connection.close()
+      }
+    }
+    const first = Promise.any(managers.filter((one) => one.nodeId !== nodeId).map(ask)).catch(() => [])
+    const told = await unlessAborted(first, limited)
+    over.abort()
+    return told ?? []
+  })
+}
+
+async function managersFrom(connection: Connection): Promise<readonly ManagerAddress[]> {
+  const bytes = await new Promise<Uint8Array>((resolve, reject) => {
+    connection.listen({ onMessage: resolve, onClose: ({ reason }) => reject(new Error(reason)) })
+    sendIfOpen(connection, { kind: 'managers' })
+  })
+  return (readFrame(bytes, KINDS) as Extract<ManagerMessage, { kind: 'redirect' }>).managers
+}
+
+/** A follower closes the connection at once. */
+function sendIfOpen(connection: Connection, message: WorkerMessage): void {
+  try {
+    connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+  }
+}

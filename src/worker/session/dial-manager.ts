@@ -1,0 +1,49 @@
+// Opens a connection from a worker to a manager, for a session, as a standby, or for a node stream.
+
+import type { ManagerAddress } from '../../api/dispatcher.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { Connection, Dialer, LeaderOnly } from '../../lib/net/connection.ts'
+
+export const DIAL_TIMEOUT_MS = 2_000
+/** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
+const BUSY_DIAL_TIMEOUT_MS = 8_000
+
+/** When a node stream ends, a megabyte may still be on its way over a slow line. */
+const STREAM_CLOSE_MS = 120_000
+
+export interface ManagerRoute {
+  readonly manager: ManagerAddress
+  /** passes the connection on, because this node cannot reach `manager` itself */
+  readonly via?: ManagerAddress | undefined
+}
+
+export interface DialOptions extends ManagerRoute {
+  readonly path: '/session' | '/standby' | '/bulk'
+  readonly isBusy?: boolean
+  readonly leaderOnly?: LeaderOnly | undefined
+  readonly signal: AbortSignal
+}
+
+/** Returns a failure instead of throwing it. Its code is NODE_REMOVED if the cluster has removed this node. */
+export async function dialManager(
+  dialer: Dialer,
+  { manager, via, path, isBusy, leaderOnly, signal }: DialOptions,
+): Promise<Connection | CodedError> {
+  try {
+    return await dialer.dial({
+      address: manager.address,
+      path,
+      ...(manager.nodeId !== '' && { nodeId: manager.nodeId }),
+      timeoutMs: isBusy ? BUSY_DIAL_TIMEOUT_MS : DIAL_TIMEOUT_MS,
+      ...(path === '/bulk' && { closeTimeoutMs: STREAM_CLOSE_MS }),
+      leaderOnly,
+      via,
+      signal,
+    })
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+    if (error.code === 'CONNECTION_FORBIDDEN' && error.details.reason === 'removed')
+      return new CodedError('NODE_REMOVED', error.message, { cause: error })
+    return error
+  }
+}

@@ -1,0 +1,185 @@
+// Chooses which manager the worker dials next, and when. The first attempt after a lost session is quick, because a killed leader is
+// replaced within half a second. After that, the delays grow and are randomized, so that a thousand workers do not connect at once.
+// Most rounds ask each manager for a connection only if it leads, which costs a follower no handshake. Every fourth round also accepts a
+// follower, which names the leader: the worker may not know that manager yet. The first rounds leave out the managers that would call.
+// If the worker cannot reach the leader that a follower has named, that follower passes the connection on.
+
+import { type ManagerAddress, returnMs } from '../../api/dispatcher.ts'
+import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
+import type { LeaderOnly } from '../../lib/net/connection.ts'
+import type { Random } from '../../lib/random.ts'
+import type { ManagerRoute } from './dial-manager.ts'
+
+export interface Attempt extends ManagerRoute {
+  readonly delayMs: number
+  /**
+   * Managers have named this one as their leader before and after a failed attempt. So it is probably alive but busy, for
+   * example with all other workers after an election.
+   */
+  readonly isBusy: boolean
+  readonly leaderOnly?: LeaderOnly
+  /** the follower that has named this manager as its leader */
+  readonly namedBy?: ManagerAddress | undefined
+}
+
+const PAUSE_MS = { first: 50, max: 3_000 } as const
+/** Each attempt costs a manager about a millisecond, so in a large cluster the pauses grow with it. */
+const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
+const GROWTH = 1.4
+/** No wait may use up the time after which the node counts as down. */
+const SHARE_OF_RETURN = { pause: 0.4, timeout: 0.8 } as const
+/**
+ * The worker follows this many redirects in a row without a delay. It delays further ones, because they mean that the
+ * managers disagree about the leader.
+ */
+const QUICK_REDIRECTS = 2
+const ROUNDS_PER_QUESTION = 4
+/** Later rounds rely on no call, because a standby connection may have broken unnoticed. */
+const TRUSTING_ROUNDS = 2
+/** The worker waits this long in the leader's queue for each node that may stand before it. */
+const TIMEOUT_MS_PER_NODE = 10
+
+export class ManagerPicker {
+  readonly #random: Random
+  #managers: readonly ManagerAddress[]
+  /** managers that were not tried yet in this round */
+  #round: ManagerAddress[] = []
+  #hint: Pick<Attempt, 'manager' | 'namedBy'> | undefined
+  #relayed: Attempt | undefined
+  /** managers to ask for the leader before the round goes on */
+  #questions: ManagerAddress[] = []
+  /** the manager that has accepted the last connection */
+  #reached: ManagerAddress | undefined
+  #attempts = 0
+  #rounds = 0
+  #timeoutMs = 0
+  #pausesMs: { readonly first: number; readonly max: number } = PAUSE_MS
+  #redirects = 0
+  #avoid = ''
+  /** address in the previous redirect since the last session */
+  #named = ''
+
+  constructor(options: { readonly random: Random; readonly managers: readonly ManagerAddress[] }) {
+    this.#random = options.random
+    this.#managers = options.managers
+  }
+
+  get managers(): readonly ManagerAddress[] {
+    return this.#managers
+  }
+
+  /** How long a leader with many workers may take for an answer. */
+  get timeoutMs(): number {
+    return this.#timeoutMs
+  }
+
+  /** An empty list is ignored: a worker that knows no manager could never connect again. */
+  update(managers: readonly ManagerAddress[]): void {
+    if (managers.length === 0) return
+    this.#managers = managers
+    this.#round = this.#round.filter(({ address }) => managers.some((manager) => manager.address === address))
+  }
+
+  /** Call this when a manager has named the leader. @param leader undefined: there is none now */
+  redirected(leader: ManagerAddress | undefined, namedBy?: ManagerAddress): void {
+    this.#hint = leader?.address ? { manager: leader, namedBy } : undefined
+  }
+
+  /**
+   * Call this when an attempt has not reached its manager's machine or port. After one that has waited for its time limit, the other
+   * managers are asked for the leader at once: three rounds of such attempts would use up the time until the node counts as down.
+   */
+  unreachable({ manager, namedBy }: Attempt, wasSlow: boolean, callers: readonly ManagerAddress[]): void {
+    if (namedBy) {
+      this.#relayed = { manager, via: namedBy, delayMs: 0, isBusy: false }
+      this.#named = ''
+    } else if (wasSlow && this.#questions.length === 0) this.#questions = this.#likelyToAnswer(manager, callers)
+  }
+
+  /** Call this when a connection is open. */
+  reached({ manager, via }: ManagerRoute): void {
+    this.#reached = via ?? manager
+    this.#questions = []
+  }
+
+  /**
+   * Call this when a session was accepted: the first attempt after its loss is quick again.
+   * @param nodes size of the cluster
+   * @param periodMs its heartbeat period
+   */
+  connected(nodes = 0, periodMs = 0): void {
+    const leftMs = returnMs(periodMs)
+    this.#timeoutMs = Math.min(leftMs * SHARE_OF_RETURN.timeout, nodes * TIMEOUT_MS_PER_NODE)
+    this.#pausesMs = {
+      first: Math.max(PAUSE_MS.first, nodes * PAUSE_MS_PER_NODE.first),
+      max: Math.min(leftMs * SHARE_OF_RETURN.pause, Math.max(PAUSE_MS.max, nodes * PAUSE_MS_PER_NODE.max)),
+    }
+    this.#attempts = 0
+    this.#rounds = 0
+    this.#redirects = 0
+    this.#named = ''
+    this.#hint = undefined
+    this.#relayed = undefined
+    this.#round = []
+  }
+
+  /** Call this when the session with this manager has ended: the other managers are tried first. */
+  lost(address: string): void {
+    this.#avoid = address
+    this.#round = []
+  }
+
+  /**
+   * The manager to dial next, and the delay before that; undefined if no manager is known.
+   * @param callers the managers that call the worker if they win an election
+   */
+  next(callers: readonly ManagerAddress[] = []): Attempt | undefined {
+    const [hint, relayed] = [this.#hint, this.#relayed]
+    this.#hint = undefined
+    this.#relayed = undefined
+    if (!hint) return relayed ?? this.#inTurn(callers)
+    const isBusy = hint.manager.address === this.#named
+    this.#named = hint.manager.address
+    return { ...hint, delayMs: this.#redirects++ < QUICK_REDIRECTS ? 0 : this.#pauseMs(), isBusy }
+  }
+
+  /** The last one reached comes second: it may be the lost leader, but all standby connections may have broken unnoticed. */
+  #likelyToAnswer(silent: ManagerAddress, callers: readonly ManagerAddress[]): ManagerAddress[] {
+    const isOther = ({ address }: ManagerAddress): boolean => address !== silent.address
+    const order = [...this.#shuffled(callers).filter(isOther), ...this.#shuffled(this.#managers).filter(isOther)]
+    if (this.#reached && isOther(this.#reached)) order.splice(callers.some(isOther) ? 1 : 0, 0, this.#reached)
+    return [...new Map(order.map((manager) => [manager.address, manager])).values()]
+  }
+
+  #inTurn(callers: readonly ManagerAddress[]): Attempt | undefined {
+    const asked = this.#questions.shift()
+    if (asked) return { manager: asked, delayMs: 0, isBusy: false }
+    const beginsRound = this.#round.length === 0
+    const manager = this.#take(callers)
+    if (!manager) return undefined
+    if (this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy: false }
+    const leaderOnly = { timeoutMs: this.#timeoutMs }
+    return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy: false, leaderOnly }
+  }
+
+  #pauseMs(): number {
+    return jitteredMs(backoffMs({ ...this.#pausesMs, growth: GROWTH }, this.#attempts++), this.#random)
+  }
+
+  #take(callers: readonly ManagerAddress[]): ManagerAddress | undefined {
+    if (this.#round.length === 0) {
+      const isLost = ({ address }: ManagerAddress): boolean => address === this.#avoid
+      const order = this.#shuffled(this.#managers)
+      const all = [...order.filter((manager) => !isLost(manager)), ...order.filter(isLost)]
+      this.#avoid = ''
+      const silent = all.filter(({ address }) => !callers.some((caller) => caller.address === address))
+      this.#round = ++this.#rounds <= TRUSTING_ROUNDS && silent.length > 0 ? silent : all
+    }
+    return this.#round.shift()
+  }
+
+  #shuffled(managers: readonly ManagerAddress[]): ManagerAddress[] {
+    const ranked = managers.map((manager) => ({ manager, rank: this.#random.float() }))
+    return ranked.sort((a, b) => a.rank - b.rank).map(({ manager }) => manager)
+  }
+}

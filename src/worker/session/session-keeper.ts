@@ -1,0 +1,177 @@
+// Keeps a session with the leader: answers the call of a new one, or dials one manager after another and follows redirects. Starts again
+// when a session ends.
+
+import type { ManagerAddress } from '../../api/dispatcher.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { type Dialer, isUnreachable } from '../../lib/net/connection.ts'
+import type { Random } from '../../lib/random.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { cloneError } from './clone-checks.ts'
+import { DIAL_TIMEOUT_MS, dialManager, type ManagerRoute } from './dial-manager.ts'
+import type { ManagerPicker } from './manager-picker.ts'
+import { type AgentMessage, Session, type SessionEnd, type SessionOptions, type Welcome } from './session.ts'
+import { type ManagerConnection, StandbyKeeper } from './standby-keeper.ts'
+
+export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | 'goodbye' | 'isFenced'> {
+  readonly nodeId: string
+  readonly dialer: Dialer
+  readonly picker: ManagerPicker
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+  readonly onHeartbeat: (latencyMs: number) => void
+}
+
+export interface ManagerSession extends ManagerRoute {
+  readonly session: Session
+}
+
+export interface SessionListener {
+  /** Called when a connection is open. Returns the session's first message. */
+  onConnected(): SessionOptions['hello']
+  onWelcome(welcome: Welcome, from: ManagerSession): void
+  onMessage(message: AgentMessage, from: ManagerSession): void
+  /** Called when the worker stops, while the session can still send. */
+  onStopping(): void
+  /** Called only for a session that a manager has accepted. */
+  onEnded(): void
+}
+
+const REPLACED_PAUSE_MS = 2_000
+
+export class SessionKeeper {
+  readonly #options: SessionKeeperOptions
+  readonly #standbys: StandbyKeeper
+  readonly #runId: string
+  readonly #startMs: number
+  #current: ManagerSession | undefined
+  /** ends the present wait, dial or session, because this manager leads now */
+  #onCall: (leader: ManagerAddress) => void = () => {}
+
+  constructor(options: SessionKeeperOptions) {
+    this.#options = options
+    this.#runId = options.random.id()
+    this.#startMs = realClock(options.clock).nowMs()
+    this.#standbys = new StandbyKeeper({ ...options, onCall: (leader) => this.#onCall(leader) })
+  }
+
+  /** The session that a manager has accepted, until it ends. */
+  get current(): ManagerSession | undefined {
+    return this.#current
+  }
+
+  /** @throws {CodedError} NODE_REMOVED, NODE_CLONED */
+  async run(listener: SessionListener, signal: AbortSignal): Promise<void> {
+    try {
+      while (!signal.aborted) {
+        const opened = this.#standbys.take() ?? (await this.#dial(signal))
+        if (opened) await this.#ended(await this.#runSession(opened, listener, signal), opened.manager, signal)
+      }
+    } finally {
+      this.#standbys.keep([])
+    }
+  }
+
+  /** @returns undefined if the attempt has failed, or a manager has called in the meantime */
+  async #dial(signal: AbortSignal): Promise<ManagerConnection | undefined> {
+    const { dialer, picker, clock } = this.#options
+    const attempt = picker.next(this.#standbys.managers)
+    const over = new AbortController()
+    const end = (): void => over.abort()
+    this.#onCall = end
+    signal.addEventListener('abort', end, { once: true })
+    await sleep(clock, attempt?.delayMs ?? DIAL_TIMEOUT_MS, over.signal)
+    const isDue = attempt && !over.signal.aborted
+    const connection = isDue && (await dialManager(dialer, { ...attempt, path: '/session', signal: over.signal }))
+    signal.removeEventListener('abort', end)
+    if (!connection) return undefined
+    const { manager, via } = attempt
+    if (connection instanceof CodedError) {
+      if (isUnreachable(connection))
+        picker.unreachable(attempt, connection.code === 'CONNECTION_TIMEOUT', this.#standbys.managers)
+      const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
+      // A follower turns such an attempt away in the middle of the handshake.
+      const mayFollow = attempt.leaderOnly && connection.details.refused === true && !isUnreachable(connection)
+      const reason = mayFollow ? `${manager.address} is not the leader, or does not run` : connection.message
+      if (!over.signal.aborted) await this.#ended({ kind, reason }, manager, signal)
+    } else if (over.signal.aborted) connection.destroy()
+    else return { manager, via, connection }
+    return undefined
+  }
+
+  async #ended(end: SessionEnd, manager: ManagerAddress, signal: AbortSignal): Promise<void> {
+    const { picker, clock, random, log } = this.#options
+    const { address } = manager
+    switch (end.kind) {
+      case 'redirected':
+        picker.update(end.managers)
+        picker.redirected(end.leader, manager)
+        return
+      case 'lost':
+        log.info({ manager: address, reason: end.reason }, 'no session with this manager')
+        return
+      case 'replaced':
+        log.warn(
+          { manager: address },
+          'another session of this node has replaced this one: is a second swarmd running with the same identity?',
+        )
+        await sleep(clock, REPLACED_PAUSE_MS * (0.5 + random.float()), signal)
+        return
+      case 'clone':
+        throw cloneError(this.#options.nodeId)
+      case 'removed':
+        throw new CodedError('NODE_REMOVED', end.reason || 'this node was removed from the cluster')
+      case 'stopped':
+        return
+    }
+  }
+
+  async #runSession(opened: ManagerConnection, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
+    const { manager, via, connection } = opened
+    const { picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
+    // A relayed session also tries a standby connection with the leader, which calls at once. So the relay ends when the way is open.
+    const isOther = ({ nodeId }: ManagerAddress): boolean => via !== undefined || nodeId !== connection.peer?.nodeId
+    picker.reached(opened)
+    let welcome: Welcome | undefined
+    const keepStandbys = (managers: readonly ManagerAddress[]): void =>
+      this.#standbys.keep(welcome?.takesStandbys ? managers.filter(isOther) : [], welcome?.nodes)
+    const session: Session = new Session({
+      connection,
+      contact,
+      clock,
+      hello: { ...listener.onConnected(), runId: this.#runId },
+      runsMs: () => realClock(clock).nowMs() - this.#startMs,
+      welcomeTimeoutMs: picker.timeoutMs,
+      goodbye,
+      isFenced,
+      wouldBeCalled: () => this.#standbys.isComplete,
+      onWelcome: (message) => {
+        welcome = message
+        this.#current = { session, manager, via }
+        keepStandbys(message.managers)
+        listener.onWelcome(message, this.#current)
+      },
+      onMessage: (message) => {
+        if (message.kind === 'cluster') keepStandbys(message.managers)
+        listener.onMessage(message, { session, manager, via })
+      },
+      onHeartbeat,
+    })
+    // A leader whose cable is cut closes no connection, and its silence would show only after a heartbeat period.
+    this.#onCall = (leader) => {
+      if (isOther(leader)) session.drop(`${leader.address} ${via ? 'leads, and needs no relay' : 'leads now'}`)
+    }
+    const stopping = () => listener.onStopping()
+    signal.addEventListener('abort', stopping, { once: true })
+    const end = await session.run(signal)
+    signal.removeEventListener('abort', stopping)
+    if (this.#current?.session === session) {
+      this.#current = undefined
+      listener.onEnded()
+      picker.lost(manager.address)
+    }
+    return end
+  }
+}

@@ -1,0 +1,293 @@
+// A session with a manager over one connection. Handles the greeting and the heartbeats, and ends the session if the manager is silent for
+// too long. The agent handles all other messages.
+
+import { setMaxListeners } from 'node:events'
+import {
+  agreedSilenceMs,
+  DISPATCHER_PROTOCOL_VERSION,
+  type ManagerAddress,
+  type ManagerMessage,
+  OWN_PACE_MS,
+  SESSION_CLOSE,
+  type WorkerMessage,
+} from '../../api/dispatcher.ts'
+import { expanded } from '../../api/record-rows.ts'
+import { encode } from '../../lib/encoding/codec.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { CloseInfo, Connection } from '../../lib/net/connection.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import type { Clock, Timer } from '../../lib/time/clock.ts'
+import type { LeaderContact } from './leader-contact.ts'
+import { readFrame } from './read-frame.ts'
+
+export type Welcome = Extract<ManagerMessage, { kind: 'welcome' }>
+/** The messages that the agent handles. */
+export type AgentMessage = Exclude<ManagerMessage, { kind: 'welcome' | 'redirect' | 'heartbeat-ack' | 'roll-call' }>
+
+export type SessionEnd =
+  | {
+      readonly kind: 'redirected'
+      readonly leader: ManagerAddress | undefined
+      readonly managers: readonly ManagerAddress[]
+    }
+  | { readonly kind: 'lost'; readonly reason: string }
+  /** Another session of this node has replaced this one. */
+  | { readonly kind: 'replaced' }
+  /** Another machine is this node, and stays. */
+  | { readonly kind: 'clone' }
+  /** The cluster has removed this node, or its role has changed; `reason` says which. */
+  | { readonly kind: 'removed'; readonly reason: string }
+  | { readonly kind: 'stopped' }
+
+export interface SessionOptions {
+  readonly connection: Connection
+  readonly clock: Clock
+  readonly hello: Extract<WorkerMessage, { kind: 'hello' }>
+  readonly contact: Pick<LeaderContact, 'sent'>
+  /** how long a leader with many workers may take for its welcome */
+  readonly welcomeTimeoutMs?: number | undefined
+  /** time since the start of the worker */
+  readonly runsMs: () => number
+  /** whether a task of this node stops without a leader */
+  readonly isFenced: () => boolean
+  /** whether the worker would learn of another leader without noticing the silence of this one */
+  readonly wouldBeCalled: () => boolean
+  readonly onWelcome: (welcome: Welcome) => void
+  readonly onMessage: (message: AgentMessage) => void
+  /** Called when the manager has answered a heartbeat. */
+  readonly onHeartbeat?: (latencyMs: number) => void
+  /** called when a planned stop begins */
+  readonly goodbye: () => Extract<WorkerMessage, { kind: 'goodbye' }>
+}
+
+const WELCOME_TIMEOUT_MS = 3_000
+/** A fenced task counts its time from the last answered heartbeat, so its node takes no longer pause. */
+const FENCED_PAUSE_MS = 2_500
+/**
+ * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and more if the pause
+ * between them would exceed OWN_PACE_MS. An answer may ask for another pause, up to half of that time.
+ */
+const HEARTBEATS_PER_PERIOD = 5
+const MAX_UNANSWERED = 100
+/** Heartbeats in a row that need no answer, if the leader allows them. The worker notices a broken connection later by their pauses. */
+const QUIET_BEATS = 3
+
+const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
+  'welcome',
+  'redirect',
+  'heartbeat-ack',
+  'roll-call',
+  'status-ack',
+  'assignments',
+  'withdrawn',
+  'bypassed',
+  'sites',
+  'image',
+  'next-images',
+  'attachment',
+  'open-stream',
+  'cluster',
+])
+
+export class Session {
+  readonly #options: SessionOptions
+  readonly #ended: Promise<SessionEnd>
+  #end: (end: SessionEnd) => void = () => {}
+  readonly #over = new AbortController()
+  #welcome: Welcome | undefined
+  #heartbeat: Timer | undefined
+  #silence: Timer | undefined
+  #sequence = 0
+  /** the manager's silence counts from this time on */
+  #restsUntilMs = 0
+  #isPauseLong = false
+  #quiet = { left: 0, pauseMs: 0 }
+  /** heartbeats without an answer, oldest first */
+  #unanswered: readonly { readonly sequence: number; readonly sentMs: number; readonly answered: () => void }[] = []
+
+  constructor(options: SessionOptions) {
+    this.#options = options
+    setMaxListeners(0, this.signal) // each command about volumes adds a listener
+    this.#ended = new Promise((resolve) => {
+      this.#end = resolve
+    })
+  }
+
+  /** Aborts when the session ends. */
+  get signal(): AbortSignal {
+    return this.#over.signal
+  }
+
+  /** Runs until the session ends. If `signal` aborts, the worker says goodbye to the manager and the session ends. */
+  async run(signal: AbortSignal): Promise<SessionEnd> {
+    const { connection, hello, welcomeTimeoutMs = 0 } = this.#options
+    const leave = () => this.#leave()
+    connection.listen({ onMessage: (bytes) => this.#receive(bytes), onClose: (info) => this.#closed(info) })
+    this.send(hello)
+    this.#expectWithin(Math.max(WELCOME_TIMEOUT_MS, welcomeTimeoutMs))
+    if (signal.aborted) leave()
+    else signal.addEventListener('abort', leave, { once: true })
+    const end = await this.#ended
+    signal.removeEventListener('abort', leave)
+    return end
+  }
+
+  /** After the end of the session, messages are dropped; important ones are repeated in the next session. */
+  send(message: WorkerMessage): void {
+    if (this.signal.aborted) return
+    try {
+      this.#options.connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
+    } catch (error) {
+      this.drop(`cannot send: ${errorMessage(error)}`)
+    }
+  }
+
+  /** Call this when the node gets a fenced task. */
+  endLongPause(): void {
+    if (this.#isPauseLong && !this.signal.aborted) this.#beat(0)
+    this.#isPauseLong = false
+    this.#quiet.left = 0
+  }
+
+  /** Ends the session without a word to the manager. */
+  drop(reason: string): void {
+    if (this.signal.aborted) return
+    this.#finish({ kind: 'lost', reason })
+    this.#options.connection.destroy()
+  }
+
+  #receive(bytes: Uint8Array): void {
+    if (this.signal.aborted) return
+    let message: ManagerMessage
+    try {
+      message = parse(bytes)
+    } catch (error) {
+      this.#finish({ kind: 'lost', reason: errorMessage(error) })
+      this.#options.connection.close(SESSION_CLOSE.malformed, errorMessage(error).slice(0, 100))
+      return
+    }
+    switch (message.kind) {
+      case 'welcome':
+        this.#welcome = message
+        this.#expectWithin(message.silenceMs)
+        this.#beat()
+        this.#options.onWelcome(message)
+        return
+      case 'redirect':
+        this.#finish({ kind: 'redirected', leader: message.leader, managers: message.managers })
+        this.#options.connection.close(1000, 'redirected')
+        return
+      case 'heartbeat-ack':
+        this.#heard()
+        this.#acknowledged(message)
+        return
+      case 'roll-call':
+        this.send({ kind: 'present', call: message.call, runsMs: this.#options.runsMs() })
+        return
+      case 'status-ack':
+      case 'assignments':
+      case 'withdrawn':
+      case 'bypassed':
+      case 'sites':
+      case 'attachment':
+      case 'image':
+      case 'next-images':
+      case 'open-stream':
+      case 'cluster':
+        this.#heard()
+        this.#options.onMessage(message)
+        return
+    }
+  }
+
+  #acknowledged({ sequence, nextMs, quietMs }: Extract<ManagerMessage, { kind: 'heartbeat-ack' }>): void {
+    const nowMs = this.#options.clock.nowMs()
+    const known = this.#unanswered.filter((one) => one.sequence <= sequence)
+    this.#unanswered = this.#unanswered.slice(known.length)
+    if (known[0]) this.#options.onHeartbeat?.(nowMs - known[0].sentMs)
+    const last = known.at(-1)
+    last?.answered()
+    if (last?.sequence !== this.#sequence || typeof nextMs !== 'number' || !(nextMs > 0)) return
+    const allowedMs = nextMs > FENCED_PAUSE_MS && this.#options.isFenced() ? FENCED_PAUSE_MS : nextMs
+    const pauseMs = Math.max(0, Math.min(allowedMs, last.sentMs + this.#periodMs / 2 - nowMs))
+    const mayBeQuiet = typeof quietMs === 'number' && quietMs > 0 && !this.#options.isFenced()
+    this.#quiet = { left: mayBeQuiet ? QUIET_BEATS : 0, pauseMs: Math.min(quietMs ?? 0, this.#periodMs / 2) }
+    this.#isPauseLong = mayBeQuiet || pauseMs > FENCED_PAUSE_MS
+    this.#rest(pauseMs)
+  }
+
+  #rest(pauseMs: number): void {
+    this.#beat(pauseMs)
+    this.#restsUntilMs = this.#options.clock.nowMs() + agreedSilenceMs(pauseMs)
+    this.#heard()
+  }
+
+  #heard(): void {
+    const restMs = Math.max(0, this.#restsUntilMs - this.#options.clock.nowMs())
+    if (this.#welcome) this.#expectWithin(restMs + this.#welcome.silenceMs)
+  }
+
+  #expectWithin(silenceMs: number): void {
+    this.#silence?.cancel()
+    this.#silence = this.#options.clock.setTimer(silenceMs, () => this.drop(`silent for ${Math.round(silenceMs)} ms`))
+  }
+
+  get #periodMs(): number {
+    return this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * OWN_PACE_MS
+  }
+
+  #beat(pauseMs: number = Math.min(OWN_PACE_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
+    this.#heartbeat?.cancel()
+    // The leader's time goes on while this process stands still.
+    this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {
+      const sequence = ++this.#sequence
+      if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {
+        this.send({ kind: 'heartbeat', sequence, takesPace: true, quiet: true, wallMs: this.#options.clock.wallMs() })
+        if (!this.signal.aborted) this.#rest(this.#quiet.pauseMs)
+        return
+      }
+      this.#quiet.left = 0
+      const sent = { sequence, sentMs: this.#options.clock.nowMs(), answered: this.#options.contact.sent() }
+      if (this.#unanswered.length < MAX_UNANSWERED) this.#unanswered = [...this.#unanswered, sent]
+      this.send({ kind: 'heartbeat', sequence, takesPace: true, wallMs: this.#options.clock.wallMs() })
+      if (!this.signal.aborted) this.#beat()
+    })
+  }
+
+  #leave(): void {
+    this.send(this.#options.goodbye())
+    if (this.signal.aborted) return
+    this.#finish({ kind: 'stopped' })
+    this.#options.connection.close(1000, 'stopping')
+  }
+
+  #closed(info: CloseInfo): void {
+    switch (info.code) {
+      case SESSION_CLOSE.removed:
+        this.#finish({ kind: 'removed', reason: info.reason })
+        break
+      case SESSION_CLOSE.replaced:
+        this.#finish({ kind: 'replaced' })
+        break
+      case SESSION_CLOSE.clone:
+        this.#finish({ kind: 'clone' })
+        break
+      default:
+        this.#finish({ kind: 'lost', reason: info.reason || (info.clean ? 'closed' : 'connection lost') })
+    }
+  }
+
+  #finish(end: SessionEnd): void {
+    if (this.signal.aborted) return
+    this.#over.abort()
+    this.#heartbeat?.cancel()
+    this.#silence?.cancel()
+    this.#end(end)
+  }
+}
+
+/** @throws {Error} if it is not a message of this protocol version */
+function parse(bytes: Uint8Array): ManagerMessage {
+  const known = readFrame(bytes, KINDS) as ManagerMessage
+  return known.kind === 'assignments' ? { ...known, set: known.set.map(expanded) } : known
+}

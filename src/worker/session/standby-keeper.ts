@@ -1,0 +1,136 @@
+// Keeps an idle connection with each manager that does not lead. A manager that wins an election calls on it (manager/standbys.ts).
+
+import { isDeepStrictEqual } from 'node:util'
+import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../../api/dispatcher.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { Connection, Dialer } from '../../lib/net/connection.ts'
+import type { Random } from '../../lib/random.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { dialManager, type ManagerRoute } from './dial-manager.ts'
+import { readFrame } from './read-frame.ts'
+
+export interface ManagerConnection extends ManagerRoute {
+  readonly connection: Connection
+}
+
+export interface StandbyKeeperOptions {
+  readonly dialer: Dialer
+  readonly clock: Clock
+  readonly random: Random
+  /** A manager has called; `take` returns the call. */
+  readonly onCall: (manager: ManagerAddress) => void
+}
+
+interface Standby {
+  readonly manager: ManagerAddress
+  readonly stop: AbortController
+  connection: Connection | undefined
+}
+
+/** The attempts of all workers spread over this time, so that a manager makes about 50 handshakes a second at most. */
+const PAUSE_MS = { least: 1_000, perNode: 20 } as const
+/** The pause doubles after each failure up to this time, unless the cluster's size asks for more. */
+const LONGEST_PAUSE_MS = 30_000
+const KINDS: ReadonlySet<string> = new Set([STANDBY_CALL.kind])
+
+export class StandbyKeeper {
+  readonly #options: StandbyKeeperOptions
+  readonly #standbys = new Set<Standby>()
+  #caller: Standby | undefined
+  #nodes = 0
+
+  constructor(options: StandbyKeeperOptions) {
+    this.#options = options
+  }
+
+  /** The managers that would call this worker if they won an election. */
+  get managers(): readonly ManagerAddress[] {
+    return [...this.#standbys].flatMap(({ manager, connection }) => (connection ? [manager] : []))
+  }
+
+  get isComplete(): boolean {
+    return this.managers.length === this.#standbys.size
+  }
+
+  /**
+   * Connects to these managers in the background, and closes all other connections.
+   * @param nodes size of the cluster
+   */
+  keep(managers: readonly ManagerAddress[], nodes = 0): void {
+    this.#nodes = nodes
+    const missing = new Set(managers)
+    for (const standby of this.#standbys) {
+      const wanted = managers.find((manager) => isDeepStrictEqual(manager, standby.manager))
+      if (wanted) missing.delete(wanted)
+      else this.#release(standby)?.close()
+    }
+    for (const manager of missing) {
+      const standby = { manager, stop: new AbortController(), connection: undefined }
+      this.#standbys.add(standby)
+      void this.#run(standby)
+    }
+  }
+
+  /** The last call, if its connection is still open. The caller then owns the connection, and must listen to it at once. */
+  take(): ManagerConnection | undefined {
+    const caller = this.#caller
+    const connection = caller && this.#release(caller)
+    return connection && { manager: caller.manager, connection }
+  }
+
+  #release(standby: Standby): Connection | undefined {
+    if (this.#caller === standby) this.#caller = undefined
+    this.#standbys.delete(standby)
+    standby.stop.abort()
+    return standby.connection
+  }
+
+  async #run(standby: Standby): Promise<void> {
+    const { dialer, clock, random } = this.#options
+    const { manager } = standby
+    const { signal } = standby.stop
+    for (let failures = 0; ; failures++) {
+      const firstMs = Math.max(PAUSE_MS.least, this.#nodes * PAUSE_MS.perNode)
+      const pauseMs = backoffMs({ first: firstMs, max: Math.max(firstMs, LONGEST_PAUSE_MS) }, failures)
+      await sleep(clock, random.float() * pauseMs, signal)
+      if (signal.aborted) return
+      const connection = await dialManager(dialer, { manager, path: '/standby', isBusy: true, signal })
+      if (connection instanceof CodedError) continue
+      if (signal.aborted) connection.close()
+      else if (await this.#hold(standby, connection)) failures = -1
+    }
+  }
+
+  /** Resolves when the connection has closed, and never if it has become a session. @returns whether the next attempt should come soon */
+  #hold(standby: Standby, connection: Connection): Promise<boolean> {
+    standby.connection = connection
+    return new Promise((resolve) => {
+      connection.listen({
+        onMessage: (bytes) => {
+          if (!this.#standbys.has(standby) || !isCall(bytes)) return
+          // A manager calls only once on a connection, so one whose call is overtaken needs a new one.
+          if (this.#caller !== standby) this.#caller?.connection?.close()
+          this.#caller = standby
+          this.#options.onCall(standby.manager)
+        },
+        onClose: ({ code }) => {
+          standby.connection = undefined
+          if (this.#caller === standby) this.#caller = undefined
+          // Two machines with one identity would replace each other's connection without end.
+          resolve(code !== SESSION_CLOSE.replaced)
+        },
+      })
+    })
+  }
+}
+
+/** A later version may send other messages too. */
+function isCall(bytes: Uint8Array): boolean {
+  try {
+    readFrame(bytes, KINDS)
+    return true
+  } catch {
+    return false
+  }
+}

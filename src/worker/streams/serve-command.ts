@@ -1,0 +1,84 @@
+// Executes one command of the leader, and answers on its tunnel.
+
+import type { Duplex } from 'node:stream'
+import type { ImageCommand } from '../../api/images/commands.ts'
+import type { FetchCommand } from '../../api/images/next-image.ts'
+import type { NodeCommand } from '../../api/node-command.ts'
+import type { Tunnel } from '../../api/tunnel.ts'
+import { ALIVE_EVERY_MS } from '../../api/volumes/commands.ts'
+import { Scope } from '../../lib/async/scope.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import type { Executor } from '../executor.ts'
+import type { NodeLinks } from '../links/node-links.ts'
+import { applyVolumeCommand, type NodeVolumes, unknownCommand } from '../volumes/node-volumes.ts'
+
+export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
+
+/** A node does not know the commands for a part that it lacks. */
+export interface CommandParts {
+  readonly volumes?: NodeVolumes | undefined
+  readonly images?: NodeImages | undefined
+  readonly executor?: Pick<Executor, 'fetchImage'> | undefined
+  readonly links?: NodeLinks | undefined
+  readonly clock: Clock
+}
+
+/** Resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */
+export async function serveCommand(
+  parts: CommandParts,
+  command: NodeCommand,
+  tunnel: Tunnel,
+  signal: AbortSignal,
+): Promise<void> {
+  const scope = new Scope(signal)
+  tunnel.once('close', () => void scope.close())
+  scope.spawn('order', async (running) => {
+    let link: Duplex | undefined
+    try {
+      link = 'link' in command && command.link !== undefined ? known(parts.links).take(command.link) : undefined
+      tunnel.sendNote({ kind: 'done', result: await apply(parts, command, tunnel, link ?? tunnel, running) })
+    } catch (error) {
+      // After an abort, the closed tunnel tells the leader to try again. The other node must not take part of the bytes for all.
+      if (running.aborted) return
+      tunnel.sendNote({ kind: 'failed', code: errorCode(error) ?? 'VOLUME_FAILED', message: errorMessage(error) })
+    }
+    link?.end()
+    tunnel.end()
+  })
+  // A tunnel with unread data outlives its connection.
+  while (!scope.signal.aborted && !tunnel.isLost) {
+    await sleep(parts.clock, ALIVE_EVERY_MS, scope.signal)
+    tunnel.sendNote({ kind: 'alive' })
+  }
+  tunnel.destroy()
+  await scope.close()
+}
+
+function apply(
+  { volumes, images, executor, links }: CommandParts,
+  command: NodeCommand,
+  tunnel: Tunnel,
+  bytes: Duplex,
+  signal: AbortSignal,
+): Promise<unknown> {
+  if (command.kind === 'link') return known(links).keep(command, tunnel, signal)
+  if (command.kind === 'fetch-image') return fetchImage(known(executor), command, signal)
+  if (command.kind === 'list-image' || command.kind === 'send-image' || command.kind === 'load-image')
+    return known(images)(command, bytes, signal)
+  return applyVolumeCommand(known(volumes), command, tunnel, bytes, signal)
+}
+
+async function fetchImage(
+  executor: Pick<Executor, 'fetchImage'>,
+  { image }: FetchCommand,
+  signal: AbortSignal,
+): Promise<void> {
+  const missing = await executor.fetchImage?.(image, signal)
+  if (missing) throw new CodedError('IMAGE_MISSING', missing.problem)
+}
+
+function known<T>(part: T | undefined): T {
+  if (part === undefined) throw unknownCommand()
+  return part
+}

@@ -1,0 +1,230 @@
+// Stands in for an engine that has stopped or hangs. The node still sends heartbeats then, so the worker itself must tell the managers,
+// and look in the kernel which containers live on.
+//
+// - A task whose process has ended leaves the load balancers at once.
+// - The node gets no new tasks from the moment at which the connection is lost.
+// - When a restart would be over, the tasks without a process end. If nothing is left, the node is down.
+// - A worker that starts during the outage goes on with the stored description, if it finds a container that lives on.
+
+import { isDeepStrictEqual } from 'node:util'
+import { type EngineOutage, OUTAGE_MS } from '../../api/engine-outage.ts'
+import { isToRun, type NodeDescription } from '../../api/spec.ts'
+import { unlessAborted, untilAborted } from '../../lib/async/scope.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
+import type { EngineLoss, Executor, ObservedContainer } from '../executor.ts'
+import type { TaskManager } from './task-manager.ts'
+import { type LastKnown, NOT_STARTED, outcomeWithoutEngine, PROCESS_GONE } from './without-engine.ts'
+
+export type EngineFacts = Pick<NodeDescription, 'EngineOutage' | 'EngineProblem'>
+
+export interface EngineWatchOptions {
+  readonly executor: Pick<Executor, 'runs'>
+  readonly ask: () => Promise<NodeDescription>
+  /** whether plain containers of this node may run on cluster networks */
+  readonly hasAttachments: () => boolean
+  /** Called when `facts` has changed, before any task ends for that reason. */
+  readonly onChange: () => void
+  /** Keeps a description for the next process, which passes it to `restore`. */
+  readonly store: (description: NodeDescription) => void
+  /** Called when the engine has missed the end of a container, and so may hang. */
+  readonly onDoubt: () => void
+  readonly clock: Clock
+  readonly log: Log
+}
+
+type Tasks = Pick<TaskManager, 'lastKnown' | 'setError' | 'giveUp'>
+
+interface Failure {
+  readonly sinceMs: number
+  readonly reason: string
+}
+
+const LOOK_MS = 1_000
+/** Managers give a worker that has crashed little more than twice this time to return. */
+const FIRST_ANSWER_MS = 5_000
+const SILENT = `no answer within ${OUTAGE_MS / 1000}s`
+
+export class EngineWatch {
+  readonly #options: EngineWatchOptions
+  #tasks: Tasks | undefined
+  #last: NodeDescription | undefined
+  #stored: NodeDescription | undefined
+  #isListed = false
+  #asking: Promise<void> | undefined
+  /** from the loss of the engine's events until its next list */
+  #lost: (Failure & EngineLoss) | undefined
+  /** from a request for the description until the next answer */
+  #unanswered: Failure | undefined
+  /** tasks whose process was missing at the last look */
+  #missing: ReadonlySet<string> = new Set()
+  #facts: EngineFacts = {}
+
+  constructor(options: EngineWatchOptions) {
+    this.#options = options
+  }
+
+  /** What belongs into the node's description. */
+  get facts(): EngineFacts {
+    return this.#facts
+  }
+
+  restore(stored: NodeDescription | undefined): void {
+    this.#stored = stored
+  }
+
+  /** The engine's description, or its last one. Only the first call may fail or take long: a starting engine restores its containers. */
+  async describe(): Promise<NodeDescription> {
+    if (this.#last) this.#asking ??= this.#ask()
+    else this.#last = await this.#first()
+    if (this.#asking) await this.#within(OUTAGE_MS, this.#asking)
+    this.#store()
+    return this.#last!
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(tasks: Tasks, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options
+    let timer: Timer | undefined
+    const lookLater = (): void => {
+      timer = clock.setTimer(untilMultipleMs(clock.nowMs(), LOOK_MS), () => {
+        lookLater()
+        this.#look()
+      })
+    }
+    this.#tasks = tasks
+    lookLater()
+    await untilAborted(signal)
+    timer?.cancel()
+    this.#tasks = undefined
+  }
+
+  onLost(error: unknown, loss: EngineLoss): void {
+    this.#isListed = false
+    // Before its first description, the node has no session.
+    if (this.#lost || !this.#last) return
+    const reason = errorMessage(error)
+    this.#options.log.warn({ err: reason, ...loss }, 'the Docker Engine does not answer')
+    this.#lost = { ...loss, reason, sinceMs: this.#options.clock.nowMs() }
+    this.#look()
+  }
+
+  /** Call this before the task manager gets the list, so that the successors of ended tasks can come to this node. */
+  onList(): void {
+    this.#isListed = true
+    this.#lost = undefined
+    this.#unanswered = undefined
+    this.#tell({})
+  }
+
+  async #first(): Promise<NodeDescription> {
+    const asked = this.#options.ask()
+    try {
+      const answer = await this.#within(FIRST_ANSWER_MS, asked)
+      return answer ?? this.#goOnWithout(SILENT, FIRST_ANSWER_MS) ?? (await asked)
+    } catch (error) {
+      const stored = this.#goOnWithout(errorMessage(error), 0)
+      if (!stored) throw error
+      return stored
+    }
+  }
+
+  /** Without a living container, the node stays silent and is soon down: after a reboot, nothing would show that its tasks have ended. */
+  #goOnWithout(reason: string, awayMs: number): NodeDescription | undefined {
+    const { executor, clock, log } = this.#options
+    const containers = this.#tasks?.lastKnown().flatMap((known) => reportedContainer(known) ?? []) ?? []
+    if (!this.#stored || !containers.some((one) => executor.runs(one))) return undefined
+    const { EngineProblem, ...description } = this.#stored
+    log.warn({ err: reason }, 'the Docker Engine does not answer')
+    const sinceMs = clock.nowMs() - (EngineProblem ? OUTAGE_MS : awayMs)
+    this.#unanswered = { reason, sinceMs }
+    if (!this.#isListed) this.#lost = { hasLiveRestore: true, isShuttingDown: false, reason, sinceMs }
+    this.#look()
+    return description
+  }
+
+  async #within<T>(limitMs: number, work: Promise<T>): Promise<T | undefined> {
+    const late = new AbortController()
+    const timer = this.#options.clock.setTimer(limitMs, () => late.abort())
+    return unlessAborted(work, late.signal).finally(() => timer.cancel())
+  }
+
+  #store(): void {
+    const { EngineProblem } = this.#facts
+    const description = this.#last && { ...this.#last, ...(EngineProblem && { EngineProblem }) }
+    if (!description || isDeepStrictEqual(description, this.#stored)) return
+    this.#stored = description
+    this.#options.store(description)
+  }
+
+  async #ask(): Promise<void> {
+    const { ask, clock } = this.#options
+    this.#unanswered ??= { sinceMs: clock.nowMs(), reason: SILENT }
+    try {
+      this.#last = await ask()
+      this.#unanswered = undefined
+    } catch (error) {
+      this.#unanswered &&= { ...this.#unanswered, reason: errorMessage(error) }
+    } finally {
+      this.#asking = undefined
+    }
+  }
+
+  #look(): void {
+    const tasks = this.#tasks
+    if (!tasks) return
+    const { executor, hasAttachments, clock } = this.#options
+    const lost = this.#lost
+    const overdue = [lost, this.#unanswered].find((one) => one && clock.nowMs() - one.sinceMs >= OUTAGE_MS)
+    const seen = tasks
+      .lastKnown()
+      .map((known) => (lost && !known.container ? { ...known, container: reportedContainer(known) } : known))
+      .map((known) => ({ known, runs: known.container?.state === 'running' ? executor.runs(known.container) : false }))
+    this.#markEnded(tasks, seen)
+    const outage: EngineOutage = lost?.isShuttingDown ? 'containers-stop' : 'containers-stay'
+    if (!overdue) {
+      this.#tell(lost ? { EngineOutage: outage } : {})
+      return
+    }
+    const fates = seen.map(({ known, runs }) => [known.taskId, outcomeWithoutEngine(known, runs, lost)] as const)
+    const isEmpty = fates.every(([, outcome]) => outcome !== 'unsettled') && (lost?.isShuttingDown || !hasAttachments())
+    // The id of an ended process may be given to another one.
+    const isDown = isEmpty || this.#facts.EngineOutage === 'no-containers'
+    this.#tell({ EngineOutage: isDown ? 'no-containers' : outage, EngineProblem: overdue.reason })
+    for (const [taskId, outcome] of fates)
+      if (outcome !== 'unsettled' && outcome !== 'idle') tasks.giveUp(taskId, outcome, ERRORS[outcome])
+  }
+
+  /** Managers of all versions send no connections to a running task with an error. A working engine gets one look to report the end. */
+  #markEnded(tasks: Tasks, seen: readonly { readonly known: LastKnown; readonly runs: boolean | undefined }[]): void {
+    const missing = new Set<string>()
+    for (const { known, runs } of seen) {
+      const { taskId, task, status, container } = known
+      if (status.state !== 'running' || container?.state !== 'running' || !task || !isToRun(task.desiredState)) continue
+      if (runs === true && status.error === PROCESS_GONE) tasks.setError(taskId, '')
+      if (runs !== false || status.error !== '') continue
+      missing.add(taskId)
+      if (!this.#lost && !this.#missing.has(taskId)) continue
+      tasks.setError(taskId, PROCESS_GONE)
+      this.#options.onDoubt()
+    }
+    this.#missing = missing
+  }
+
+  #tell(facts: EngineFacts): void {
+    if (facts.EngineOutage === this.#facts.EngineOutage && facts.EngineProblem === this.#facts.EngineProblem) return
+    this.#facts = facts
+    this.#store()
+    this.#options.onChange()
+  }
+}
+
+/** The container of a running task, as far as its status tells. */
+function reportedContainer({ taskId, status }: LastKnown): ObservedContainer | undefined {
+  const { ContainerID: containerId, PID: pid = 0 } = status.container ?? {}
+  if (status.state !== 'running' || !containerId) return undefined
+  return { taskId, containerId, state: 'running', pid, exitCode: 0, error: '', health: 'none', ports: status.ports }
+}
+
+const ERRORS = { shutdown: '', failed: PROCESS_GONE, rejected: NOT_STARTED } as const

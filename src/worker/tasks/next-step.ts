@@ -1,0 +1,223 @@
+// Decides the next step of a task from its desired state, its last reported status and the state of its container. The same function
+// decides when a task starts, changes or is tried again. The texts of messages and errors are those of Docker Swarm.
+
+import type { HookPhase } from '../../api/hooks/task-hooks.ts'
+import type { TaskStatus } from '../../api/objects.ts'
+import { compareTaskStates, isTerminal, type TaskState } from '../../api/spec.ts'
+import type { ObservedContainer } from '../executor.ts'
+import type { Contact } from '../session/leader-contact.ts'
+
+export interface TaskView {
+  /** False if the managers do not list the task any more. The task is then stopped like any other, and its container is removed. */
+  readonly assigned: boolean
+  readonly desired: TaskState
+  readonly status: TaskStatus
+  /** unknown: the engine has not answered yet, or does not answer now */
+  readonly container: ObservedContainer | 'absent' | 'unknown'
+  /** whether the task's secrets, configs and networks have arrived */
+  readonly dependencies: 'present' | 'missing'
+  /** the container is being stopped because its health check failed */
+  readonly unhealthy: boolean
+  /** `due`: clients may still be connected to the task; their connections should end before the container gets its stop signal */
+  readonly drain: 'none' | 'due'
+  /** undefined: the task may run without a leader */
+  readonly contact?: Contact['kind'] | undefined
+  /** the phases whose hooks the task has, and that are not known to have ended */
+  readonly dueHooks?: readonly HookPhase[]
+  /** the container of a `pre_start` step may exist, and may be writing to the task's volumes */
+  readonly hasStep?: boolean
+  /** the program does not listen yet where its predecessor did */
+  readonly awaitsPorts?: boolean
+  /** a failing health check only takes the task out of traffic */
+  readonly checksReadiness?: boolean
+}
+
+type StopReason = 'wanted' | 'unhealthy'
+
+export type Step =
+  /** The task needs no step until something changes. */
+  | { readonly kind: 'rest' }
+  /** Sets a new status; with an error, the task has failed. */
+  | { readonly kind: 'report'; readonly state: TaskState; readonly message: string; readonly error: string }
+  | { readonly kind: 'prepare' }
+  | { readonly kind: 'start'; readonly container: ObservedContainer }
+  /** `why`: the reason of the stop that follows `pre_stop` */
+  | {
+      readonly kind: 'hooks'
+      readonly container: ObservedContainer
+      readonly phase: HookPhase
+      readonly why?: StopReason
+    }
+  | { readonly kind: 'remove-steps' }
+  /** Waits until the end point is withdrawn on all nodes and its connections have ended. Both waits are limited. */
+  | { readonly kind: 'drain' }
+  | { readonly kind: 'stop'; readonly container: ObservedContainer; readonly why: StopReason }
+  | { readonly kind: 'remove'; readonly container: ObservedContainer }
+  /** Nothing of the task is left, so its entry is removed. */
+  | { readonly kind: 'forget' }
+
+const REST: Step = { kind: 'rest' }
+const DRAINING = 'draining'
+export const UNHEALTHY = 'dockerexec: unhealthy container'
+export const ALONE = 'the node stopped the task, because it had no contact with the managers for too long'
+const DESTROYED = 'dockerexec: container destroyed'
+
+export function nextStep(view: TaskView): Step {
+  if (view.hasStep && view.container !== 'unknown' && !needsSteps(view)) {
+    const isFenced =
+      view.assigned && view.contact === 'lost' && view.status.state === 'starting' && view.status.error === ''
+    return isFenced ? alone(view.status) : { kind: 'remove-steps' }
+  }
+  const step = containerStep(view)
+  return step.kind === 'stop' && runsPreStop(view) ? { ...step, kind: 'hooks', phase: 'pre_stop' } : step
+}
+
+function needsSteps(view: TaskView): boolean {
+  const { assigned, container, status, desired, contact } = view
+  const isWanted = assigned && compareTaskStates(desired, 'complete') <= 0 && contact !== 'lost'
+  const isCreated = typeof container === 'object' && container.state === 'created'
+  return isWanted && isCreated && !isTerminal(status.state) && status.error === '' && isDue(view, 'pre_start')
+}
+
+/** Managers do not wait for a task that they have given up or that is fenced, so its successor may be about to start. */
+function runsPreStop(view: TaskView): boolean {
+  const { status, contact } = view
+  return isDue(view, 'pre_stop') && contact !== 'lost' && status.error !== ALONE && !isTerminal(status.state)
+}
+
+function isDue({ dueHooks = [] }: TaskView, phase: HookPhase): boolean {
+  return dueHooks.includes(phase)
+}
+
+function containerStep(view: TaskView): Step {
+  const { container, status, desired } = view
+  if (!view.assigned) {
+    if (container === 'unknown') return REST
+    if (container === 'absent') return { kind: 'forget' }
+    if (container.state !== 'running') return { kind: 'remove', container }
+    const serves = view.drain === 'due' && status.state === 'running' && !failsLiveness(view, container)
+    return serves && view.contact !== 'lost' ? { kind: 'drain' } : stop(container)
+  }
+  const running = typeof container === 'object' && container.state === 'running'
+  if (isTerminal(status.state)) return running ? stop(container) : REST
+  // The reason is stored before the stop, so that neither a restart of the worker nor a new session makes it a normal exit.
+  // The error of a task that is still starting is that of a hook.
+  if (status.error === ALONE || (status.state === 'starting' && status.error !== '')) {
+    if (container === 'unknown') return REST
+    return running ? stop(container) : failure(status, status.error)
+  }
+  if (running && view.contact === 'lost') return alone(status)
+  if (compareTaskStates(desired, 'complete') > 0) {
+    if (container === 'unknown') return REST
+    if (!running) return report('shutdown', 'shutdown')
+    if (view.drain === 'none' || status.state !== 'running' || failsLiveness(view, container)) return stop(container)
+    return status.message === DRAINING ? { kind: 'drain' } : report('running', DRAINING)
+  }
+  switch (status.state) {
+    case 'new':
+    case 'pending':
+    case 'assigned':
+      return report('accepted', 'accepted')
+    case 'accepted':
+      return report('preparing', 'preparing')
+    case 'preparing':
+      if (container === 'unknown') return REST
+      if (container !== 'absent') return report('ready', 'prepared')
+      return view.dependencies === 'present' ? { kind: 'prepare' } : REST
+    case 'ready':
+      return compareTaskStates(desired, 'ready') > 0 ? report('starting', 'starting') : REST
+    case 'starting':
+      return whileStarting(view)
+    case 'running':
+      return whileRunning(view)
+    case 'complete':
+    case 'shutdown':
+    case 'failed':
+    case 'rejected':
+    case 'remove':
+    case 'orphaned':
+      return REST // ended tasks were handled above
+  }
+}
+
+/**
+ * The status of a task whose step has failed, if trying again would be useless. The state is REJECTED if the container was not being
+ * started yet, otherwise FAILED. The message stays the same.
+ */
+export function failure(status: TaskStatus, error: string): Step & { kind: 'report' } {
+  const state = compareTaskStates(status.state, 'starting') < 0 ? 'rejected' : 'failed'
+  return { kind: 'report', state, message: status.message, error }
+}
+
+function whileStarting(view: TaskView): Step {
+  const { container } = view
+  if (container === 'unknown') return REST
+  if (container === 'absent') return failure(view.status, DESTROYED)
+  switch (container.state) {
+    case 'created':
+      return isDue(view, 'pre_start') ? preStart(view, container) : start(view, container)
+    case 'running':
+      if (isUnhealthy(view, container)) return { kind: 'stop', container, why: 'unhealthy' }
+      if (isDue(view, 'post_start')) return { kind: 'hooks', container, phase: 'post_start' }
+      return view.awaitsPorts || !['none', 'healthy'].includes(container.health) ? REST : report('running', 'started')
+    case 'exited': {
+      const error = exitError(container, view.unhealthy)
+      if (error !== '') return failure(view.status, error)
+      // Only the executor knows whether the hooks had ended before the container did.
+      return isDue(view, 'post_start')
+        ? { kind: 'hooks', container, phase: 'post_start' }
+        : report('running', 'started')
+    }
+  }
+}
+
+function whileRunning(view: TaskView): Step {
+  const { container } = view
+  if (container === 'unknown') return REST
+  if (container === 'absent') return failure(view.status, DESTROYED)
+  switch (container.state) {
+    case 'created':
+      return start(view, container)
+    case 'running':
+      return isUnhealthy(view, container) ? { kind: 'stop', container, why: 'unhealthy' } : REST
+    case 'exited': {
+      const error = exitError(container, view.unhealthy)
+      return error === '' ? report('complete', 'finished') : failure(view.status, error)
+    }
+  }
+}
+
+/** A check that succeeds during `pre_stop` does not bring the task back. */
+function isUnhealthy(view: TaskView, container: ObservedContainer): boolean {
+  return failsLiveness(view, container) || (view.unhealthy && container.hasPreStop === true)
+}
+
+function failsLiveness({ checksReadiness }: TaskView, { health }: ObservedContainer): boolean {
+  return health === 'unhealthy' && !checksReadiness
+}
+
+function exitError(container: ObservedContainer, unhealthy: boolean): string {
+  const cause = unhealthy ? UNHEALTHY : container.error
+  if (container.exitCode === 0) return cause
+  return `task: non-zero exit (${container.exitCode})${cause === '' ? '' : `: ${cause}`}`
+}
+
+function start({ contact = 'recent' }: TaskView, container: ObservedContainer): Step {
+  return contact === 'recent' ? { kind: 'start', container } : REST
+}
+
+function preStart({ contact = 'recent', hasStep }: TaskView, container: ObservedContainer): Step {
+  return hasStep || contact === 'recent' ? { kind: 'hooks', container, phase: 'pre_start' } : REST
+}
+
+function alone({ state, message }: TaskStatus): Step {
+  return { kind: 'report', state, message, error: ALONE }
+}
+
+function stop(container: ObservedContainer): Step {
+  return { kind: 'stop', container, why: 'wanted' }
+}
+
+function report(state: TaskState, message: string): Step {
+  return { kind: 'report', state, message, error: '' }
+}

@@ -1,0 +1,43 @@
+// What a worker knows by itself about the data that slots return to: the mounts of its tasks. It knows neither the cluster's labels nor the
+// services without a task here, so this stands in only when no manager can be asked. Pure.
+
+import { dataMounts } from '../../api/data-mounts.ts'
+import type { Task } from '../../api/objects.ts'
+import type { FoundVolume } from '../../api/volumes/commands.ts'
+import { labelledToStay } from '../../api/volumes/labels.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+
+export interface OwnData {
+  /** the name of a volume, or the source of a bind mount */
+  readonly name: string
+  readonly serviceName: string
+}
+
+/**
+ * Ended tasks count too, because a task stops before the last part of its volume is sent. A move leaves the volume empty or removes it.
+ * Each name appears once.
+ * @param volumes the engine's; undefined if it does not answer, and so may have any
+ */
+export function ownData(
+  tasks: readonly Task[],
+  volumes: readonly Pick<FoundVolume, 'name' | 'storage' | 'isEmpty'>[] | undefined,
+): readonly OwnData[] {
+  const filled = new Set(
+    volumes?.filter(({ storage, isEmpty }) => storage !== 'shared' && !isEmpty).map(({ name }) => name),
+  )
+  const isHere = (name: string): boolean => !volumes || name.startsWith('/') || filled.has(name)
+  const lastOfSlot = new Map<string, Task>()
+  for (const task of tasks.toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
+    const isReplica = task.slot > 0 && task.jobIteration === undefined
+    if (isReplica) lastOfSlot.set(`${task.serviceId}.${task.slot}`, task)
+  }
+  const found = new Map<string, OwnData>()
+  for (const task of lastOfSlot.values()) {
+    const { serviceName, serviceLabels } = task
+    for (const { name, writes, isBind, labels } of dataMounts(task)) {
+      const stays = labelledToStay(isBind, labels, serviceLabels) ?? !isBind
+      if (writes && stays && isHere(name)) found.set(name, { name, serviceName })
+    }
+  }
+  return [...found.values()].sort((a, b) => compareText(a.name, b.name))
+}

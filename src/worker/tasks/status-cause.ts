@@ -1,0 +1,86 @@
+// Decides which of the engine's facts about a container explain its task's state. They go into the task's status, which all managers
+// store, so the output of a health check loses its secrets and is cut here.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { Task, TaskStatus } from '../../api/objects.ts'
+import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
+import { isTerminal, type TaskState } from '../../api/spec.ts'
+import { SecretMask } from '../../lib/text/secret-mask.ts'
+import type { ObservedContainer, ResolvedTask } from '../executor.ts'
+
+/** The engine keeps this much of a check's output, and may cut it inside a secret. */
+const ENGINE_OUTPUT_BYTES = 4096
+const TEMPLATE_ACTION = /\{\{.*?\}\}/s
+
+export interface CauseView {
+  /** the last reported status */
+  readonly status: TaskStatus
+  readonly container: ObservedContainer | undefined
+  /** the container is being stopped because its health check failed */
+  readonly unhealthy: boolean
+  /** the worker stops the task because it has no contact with a leader */
+  readonly isFenced?: boolean
+  /** the task runs, but is out of traffic because its health check fails */
+  readonly isNotReady?: boolean
+  /** returns undefined while a secret of the task is unknown */
+  readonly secrets: () => readonly string[] | undefined
+}
+
+/** The cause for a status of this state; undefined if there is none. */
+export function statusCause(state: TaskState, view: CauseView): TaskCause | undefined {
+  const hasEndedByItself = state === 'failed' || state === 'complete'
+  const OutOfMemory = view.status.cause?.OutOfMemory ?? (hasEndedByItself ? view.container?.outOfMemory : undefined)
+  const HealthCheck = checkOf(state, view)
+  const isByEngine = state === 'failed' && view.container?.isEndedByNode && !view.unhealthy
+  const EndedByNode = view.status.cause?.EndedByNode ?? (view.isFenced || isByEngine)
+  if (!OutOfMemory && !HealthCheck && !EndedByNode) return undefined
+  return {
+    ...(OutOfMemory && { OutOfMemory }),
+    ...(HealthCheck && { HealthCheck }),
+    ...(EndedByNode && { EndedByNode }),
+  }
+}
+
+/** The cause at the moment at which the worker decides to stop an unhealthy container. */
+export function unhealthyCause({ status, container, secrets }: CauseView): TaskCause | undefined {
+  const check = container?.failedCheck && shownCheck(container.failedCheck, secrets())
+  return check && { HealthCheck: status.state === 'starting' ? { ...check, NeverPassed: true } : check }
+}
+
+/** The values that a task's output must not reveal; undefined if one is unknown, as after a restart of the worker. */
+export function secretsOf(task: Task, resolved: ResolvedTask | undefined): readonly string[] | undefined {
+  if (!task.spec.ContainerSpec?.Secrets?.length) return []
+  const specs = resolved && [...resolved.secrets.values()].map(({ spec }) => spec)
+  if (!specs || specs.some(({ Data }) => Data === undefined)) return undefined
+  return specs.flatMap(({ Data = '', Templating }) => {
+    const text = Buffer.from(Data, 'base64').toString()
+    // A template can only add the task's other secrets to its own text.
+    return Templating ? text.split(TEMPLATE_ACTION) : [text]
+  })
+}
+
+function checkOf(state: TaskState, view: CauseView): FailedCheck | undefined {
+  const { status, container, unhealthy, isNotReady, secrets } = view
+  const reported = status.cause?.HealthCheck
+  // Checks during a stop fail because of the stop, so the one that has led to it stays.
+  if (unhealthy || isTerminal(status.state) || state === 'shutdown') return reported
+  // The first output stays, because a task may be out of traffic for days, and each new one would be stored.
+  if (isNotReady) return reported ?? (container?.failedCheck && shownCheck(container.failedCheck, secrets()))
+  // A program that crashes before its first successful check has not failed because of the check.
+  const awaitsCheck = state === 'starting' && status.error === '' && container?.state !== 'exited'
+  if (!awaitsCheck) return undefined
+  return container?.failedCheck ? shownCheck(container.failedCheck, secrets()) : reported
+}
+
+/** The check as managers may store it. Without the task's secrets, it has no output. */
+function shownCheck(check: FailedCheck, secrets: readonly string[] | undefined): FailedCheck {
+  if (secrets === undefined) return { ...check, Output: '' }
+  const mask = new SecretMask(secrets)
+  const masked = mask.apply(check.Output)
+  const isCut = Buffer.byteLength(check.Output) >= ENGINE_OUTPUT_BYTES
+  const safe = isCut ? masked.slice(0, Math.max(0, masked.length - mask.longest - '...'.length)) : masked
+  // Programs print their error last.
+  const characters = [...safe.trim()]
+  const most = LIMITS.checkOutputCharacters
+  return { ...check, Output: (characters.length > most ? ['…', ...characters.slice(1 - most)] : characters).join('') }
+}

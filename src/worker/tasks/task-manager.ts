@@ -1,0 +1,742 @@
+// Keeps each task's container in the state that the managers want: asks nextStep, lets the executor run the step, reports the
+// status, and repeats this whenever the assignment or the container changes. Each task has one step at a time.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { OverlayEndpoint } from '../../api/data-plane.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
+import { type HookPhase, taskHooks } from '../../api/hooks/task-hooks.ts'
+import type { NextImageReport, Task, TaskStatus } from '../../api/objects.ts'
+import { checksReadiness, drainTimeMs } from '../../api/service-labels.ts'
+import { compareTaskStates, isTerminal } from '../../api/spec.ts'
+import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
+import { Scope, untilAborted } from '../../lib/async/scope.ts'
+import { AssertionError, errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import { type Clock, formatTime, parseTime, type Timer } from '../../lib/time/clock.ts'
+import type { DataPlane } from '../../overlay/control/client.ts'
+import {
+  type ContainerWatcher,
+  type Executor,
+  type ObservedContainer,
+  type ResolvedTask,
+  taskFailed,
+} from '../executor.ts'
+import type { Contact, LeaderContact } from '../session/leader-contact.ts'
+import type { Welcome } from '../session/session.ts'
+import { type NodeVolumes, volumeGone } from '../volumes/node-volumes.ts'
+import { hasRivalWriter, type RunningTask } from '../volumes/rival-writer.ts'
+import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
+import { PortWatch } from './port-watch.ts'
+import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
+import type { LastKnown } from './without-engine.ts'
+
+export interface TaskManagerOptions {
+  readonly executor: Executor
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+  /** returns undefined while an object that the task needs has not arrived */
+  readonly resolve: (task: Task) => ResolvedTask | undefined
+  /** Called when a task's status has changed. @param unhealthy the container is being stopped because its health check failed */
+  readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
+  /** undefined: the node has no data plane, and tasks stop without draining */
+  readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
+  readonly volumes?: Pick<NodeVolumes, 'has' | 'beginWriting'> | undefined
+  /** undefined: all tasks may run without a leader */
+  readonly contact?: Pick<LeaderContact, 'within'>
+  /** Called when a container has ended or a task was removed. */
+  readonly onEnded?: () => void
+  /** Resolves when the started container of an HTTP proxy can take requests. Throws as an executor does. */
+  readonly proxyReady?: (taskId: string, signal: AbortSignal) => Promise<void>
+}
+
+type Effect = Extract<Step, { kind: 'prepare' | 'start' | 'hooks' | 'remove-steps' | 'drain' | 'stop' | 'remove' }>
+
+/** The parts of a status that may change while its state stays. */
+type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'missedPorts'>
+
+interface Entry {
+  readonly taskId: string
+  /** Undefined for a container that was found on this node without an assignment. After a restart, the assignment may still arrive. */
+  task: Task | undefined
+  status: TaskStatus
+  assigned: boolean
+  unhealthy: boolean
+  /** true: no node sends new connections to the task's end point any more */
+  withdrawn: boolean
+  drained: boolean
+  readonly endedHooks: Set<HookPhase>
+  hasStep: boolean
+  hasTriedStart: boolean
+  container: TaskView['container']
+  /** valid while `container` is unknown */
+  lastSeen: ObservedContainer | undefined
+  performing: (Effect & { readonly abort: AbortController }) | undefined
+  failuresInRow: number
+  retry: Timer | undefined
+  /** the next check of the contact with a leader, for a task that needs it */
+  watch: Timer | undefined
+  /** set while the container of a task runs that may get traffic */
+  ports: PortWatch | undefined
+}
+
+const RETRY_MS = { first: 200, max: 15_000 }
+/**
+ * How long a stopping task waits for the message that its end point is withdrawn. Managers send this message within a minute, even if some
+ * nodes do not answer. Some older managers never send it, so the limit for them is short.
+ */
+const WITHDRAWAL_MAX_MS = 90_000
+const OLDER_WITHDRAWAL_MAX_MS = 1_000
+/** A task's connections count as idle after this time without a packet. */
+export const QUIET_MS = 500
+/** No timer shows that the machine was suspended, so the contact with a leader is checked at least this often. */
+const CONTACT_LOOK_MS = 1_000
+
+/** How often a `pre_stop` that finds no engine is tried again, before the task stops without it. */
+const PRE_STOP_RETRIES = 3
+
+/** Key in `#waiting` for callers that wait until this node has no task left. */
+const ANY = ''
+
+const NO_STATUS: TaskStatus = {
+  state: 'new',
+  timestamp: '',
+  message: '',
+  error: '',
+  container: undefined,
+  ports: [],
+}
+
+export class TaskManager implements ContainerWatcher {
+  readonly #options: TaskManagerOptions
+  readonly #log: Log
+  readonly #entries = new Map<string, Entry>()
+  readonly #scope = new Scope()
+  readonly #waiting = new Map<string, Set<() => void>>()
+  /** tasks whose start waits for another writer of their volumes */
+  readonly #heldBack = new Set<Entry>()
+  /** false until the engine has listed its containers, and again when it has stopped answering */
+  #listed = false
+  #confirmed = false
+  #isHeld = false
+  #withdrawalMaxMs = WITHDRAWAL_MAX_MS
+  /** An older leader drops the ports from a status, and no later leader would ask for that status again. */
+  #leaderKeepsPorts = false
+
+  constructor(options: TaskManagerOptions) {
+    this.#options = options
+    this.#log = options.log
+  }
+
+  /** Runs until `signal` aborts or `close` is called; rejects if an invariant is broken. */
+  async run(signal: AbortSignal): Promise<void> {
+    this.#scope.spawn('stop', () => untilAborted(signal))
+    await this.#scope.wait()
+  }
+
+  async close(): Promise<void> {
+    for (const entry of this.#entries.values()) {
+      entry.retry?.cancel()
+      entry.watch?.cancel()
+      entry.ports?.close()
+      entry.performing?.abort.abort()
+    }
+    await this.#scope.close()
+  }
+
+  /** Assigns a task, or changes its assignment. @param known the status from before a restart of the worker */
+  assign(task: Task, known?: { readonly status: TaskStatus; readonly unhealthy: boolean }): void {
+    const entry = this.#entries.get(task.id) ?? this.#insert(task.id, this.#listed ? 'absent' : 'unknown')
+    const returning = entry.task === undefined
+    entry.task = task
+    entry.assigned = true
+    if (returning && known) {
+      entry.status = known.status
+      entry.unhealthy = known.unhealthy
+    }
+    // The managers' status is newer if the worker has lost its stored state, or if the managers have declared the task ORPHANED.
+    if (entry.status === NO_STATUS || compareTaskStates(task.status.state, entry.status.state) > 0)
+      entry.status = task.status
+    this.#changed(entry)
+  }
+
+  /** Call this when the managers do not list the task any more. Stops the task, and removes its container and files. */
+  unassign(taskId: string): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry) return
+    entry.assigned = false
+    this.#changed(entry)
+  }
+
+  sessionBegan({ tellsWithdrawals, featureLevel = LEVELS.basics }: Welcome): void {
+    this.#leaderKeepsPorts = featureLevel >= LEVELS.listeningPorts
+    this.#withdrawalMaxMs = tellsWithdrawals ? WITHDRAWAL_MAX_MS : OLDER_WITHDRAWAL_MAX_MS
+    for (const { taskId, performing } of this.#sorted()) if (performing?.kind === 'drain') this.#wake(taskId)
+  }
+
+  /** Call this when no node sends new connections to these tasks any more. */
+  withdrawn(taskIds: readonly string[]): void {
+    for (const id of taskIds) {
+      const entry = this.#entries.get(id)
+      if (!entry) continue
+      entry.withdrawn = true
+      this.#wake(id)
+    }
+  }
+
+  /**
+   * Returns a test of whether another task's container still runs here with an end point's address. The managers may consider that
+   * task ended, and have given its address to a new task.
+   */
+  occupancy(): (endpoint: OverlayEndpoint) => boolean {
+    const lingering = [...this.#entries.values()].filter(({ assigned, status, hasStep, container }) => {
+      const runs = hasStep || (typeof container === 'object' && container.state === 'running')
+      return runs && (!assigned || isTerminal(status.state))
+    })
+    return ({ networkId, addresses, taskId }) =>
+      lingering.some((entry) => {
+        const own = (entry.task?.attachments ?? []).filter((attachment) => attachment.networkId === networkId)
+        const has = (cidr: string): boolean => addresses.includes(cidr.split('/')[0] ?? '')
+        return entry.taskId !== taskId && own.some((one) => one.addresses.some(has))
+      })
+  }
+
+  /** Call this when the complete assignments have arrived. From then on, containers without a task are removed. */
+  confirm(): void {
+    this.#confirmed = true
+    this.pokeAll()
+  }
+
+  /**
+   * Call this when the worker is about to stop. It begins no further step and reports no further end: a task that fails because its
+   * machine shuts down would wait for its restart delay, and could return to this node.
+   */
+  hold(): void {
+    this.#isHeld = true
+  }
+
+  /** Decides the next step of all tasks again. Call this when an object has arrived that some tasks may need. */
+  pokeAll(): void {
+    for (const entry of this.#sorted()) this.#poke(entry)
+  }
+
+  status(taskId: string): TaskStatus | undefined {
+    return this.#entries.get(taskId)?.status
+  }
+
+  /** Adds the result of a prefetch to the status of a running task. */
+  reportNextImage(taskId: string, nextImage: NextImageReport): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry?.task || entry.status.state !== 'running' || isDeepStrictEqual(entry.status.nextImage, nextImage)) return
+    entry.status = { ...entry.status, nextImage, timestamp: formatTime(parseTime(entry.status.timestamp) + 1) }
+    this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
+  }
+
+  /** Ids of all tasks that may still have a container or files on this node. */
+  taskIds(): ReadonlySet<string> {
+    return new Set(this.#entries.keys())
+  }
+
+  container(taskId: string): ObservedContainer | undefined {
+    const container = this.#entries.get(taskId)?.container
+    return typeof container === 'object' ? container : undefined
+  }
+
+  /**
+   * Resolves when the task's container has started, or never will. The engine does not follow the log of a container that is only created.
+   * @returns undefined if the task will not get a container
+   */
+  async waitForContainer(taskId: string, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+    for (;;) {
+      const entry = this.#entries.get(taskId)
+      if (!entry || signal.aborted) return undefined
+      const container = this.container(taskId)
+      const isOver = compareTaskStates(entry.status.state, 'running') > 0 || !entry.assigned
+      if (isOver || (container && container.state !== 'created')) return container
+      await this.#nextChange(taskId, signal)
+    }
+  }
+
+  /** Resolves when the engine has listed its containers and no task is left, or when `signal` aborts. */
+  async untilEmpty(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !(this.#listed && this.#entries.size === 0)) await this.#nextChange(ANY, signal)
+  }
+
+  onList(containers: readonly ObservedContainer[], withSteps: readonly string[] = []): void {
+    this.#listed = true
+    for (const taskId of withSteps) (this.#entries.get(taskId) ?? this.#insert(taskId, 'absent')).hasStep = true
+    const seen = new Map(containers.map((container) => [container.taskId, container]))
+    for (const container of containers) this.#observe(container)
+    for (const entry of this.#sorted()) {
+      // The result of a running step may be newer than the list. But a step that fails has no result, and no other list follows.
+      if (!seen.has(entry.taskId) && (!entry.performing || entry.container === 'unknown')) entry.container = 'absent'
+      this.#changed(entry)
+    }
+    this.#wake(ANY)
+  }
+
+  onChange(container: ObservedContainer): void {
+    this.#changed(this.#observe(container))
+  }
+
+  onGone(gone: Pick<ObservedContainer, 'taskId' | 'containerId'>): void {
+    const entry = this.#entries.get(gone.taskId)
+    if (typeof entry?.container !== 'object' || entry.container.containerId !== gone.containerId) return
+    entry.container = 'absent'
+    this.#changed(entry)
+  }
+
+  onLost(): void {
+    this.#listed = false
+    for (const entry of this.#entries.values()) {
+      entry.lastSeen = lastSeen(entry)
+      entry.container = 'unknown'
+    }
+  }
+
+  lastKnown(): readonly LastKnown[] {
+    return [...this.#entries.values()].map((entry) => {
+      const { taskId, task, assigned, status, hasTriedStart, hasStep } = entry
+      return { taskId, task: assigned ? task : undefined, status, container: lastSeen(entry), hasTriedStart, hasStep }
+    })
+  }
+
+  /** Changes the error of a task that stays in its state. */
+  setError(taskId: string, error: string): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry?.task || this.#isHeld) return
+    entry.status = later({ ...entry.status, error })
+    this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
+  }
+
+  /** Ends a task without its engine. A container that the engine shows later is stopped. */
+  giveUp(taskId: string, state: 'shutdown' | 'failed' | 'rejected', error: string): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry || this.#isHeld) return
+    if (state !== 'shutdown') entry.status = { ...entry.status, cause: { ...entry.status.cause, EndedByNode: true } }
+    this.#report(entry, { kind: 'report', state, message: state === 'shutdown' ? state : entry.status.message, error })
+    this.#changed(entry)
+  }
+
+  #insert(taskId: string, container: Entry['container']): Entry {
+    const entry: Entry = {
+      taskId,
+      task: undefined,
+      status: NO_STATUS,
+      assigned: false,
+      unhealthy: false,
+      withdrawn: false,
+      drained: false,
+      endedHooks: new Set(),
+      hasStep: false,
+      hasTriedStart: false,
+      container,
+      lastSeen: undefined,
+      performing: undefined,
+      failuresInRow: 0,
+      retry: undefined,
+      watch: undefined,
+      ports: undefined,
+    }
+    this.#entries.set(taskId, entry)
+    return entry
+  }
+
+  #sorted(): readonly Entry[] {
+    return [...this.#entries.values()].sort((a, b) => compareText(a.taskId, b.taskId))
+  }
+
+  #observe(container: ObservedContainer): Entry {
+    const entry = this.#entries.get(container.taskId) ?? this.#insert(container.taskId, container)
+    const before = entry.container
+    const older =
+      typeof before === 'object' &&
+      before.containerId === container.containerId &&
+      RANK[container.state] < RANK[before.state]
+    if (!older) entry.container = container
+    return entry
+  }
+
+  /** Wakes everyone who waits for the task, ends the delay of a retry, and decides the next step. */
+  #changed(entry: Entry): void {
+    entry.retry?.cancel()
+    entry.retry = undefined
+    const { performing, container } = entry
+    const runs = typeof container === 'object' && container.state === 'running'
+    if (performing?.kind === 'prepare' && (!entry.assigned || compareTaskStates(desiredOf(entry), 'complete') > 0))
+      performing.abort.abort()
+    if (performing?.kind === 'drain' && !runs && container !== 'unknown') performing.abort.abort()
+    this.#watchContact(entry)
+    if (!runs) this.#options.onEnded?.()
+    this.#poke(entry)
+    this.#wake(entry.taskId)
+  }
+
+  #contact({ task }: Entry): Contact | undefined {
+    return task?.stopAloneAfterMs === undefined ? undefined : this.#options.contact?.within(task.stopAloneAfterMs)
+  }
+
+  #watchContact(entry: Entry): void {
+    entry.watch?.cancel()
+    const contact = this.#contact(entry)
+    const isOver = isTerminal(entry.status.state) || this.#entries.get(entry.taskId) !== entry
+    if (!contact || isOver || this.#scope.signal.aborted) return
+    const { performing } = entry
+    if (contact.kind === 'lost' && performing?.kind === 'drain') performing.abort.abort()
+    const delayMs = Math.min(Math.ceil(contact.leftMs) || CONTACT_LOOK_MS, CONTACT_LOOK_MS)
+    entry.watch = realClock(this.#options.clock).setTimer(delayMs, () => {
+      this.#watchContact(entry)
+      if (this.#entries.get(entry.taskId) === entry) this.#poke(entry)
+    })
+  }
+
+  #poke(entry: Entry): void {
+    this.#step(entry)
+    for (const other of [...this.#heldBack]) this.#step(other)
+  }
+
+  #step(entry: Entry): void {
+    this.#heldBack.delete(entry)
+    this.#abortNeedlessHooks(entry)
+    while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
+      this.#watchPorts(entry)
+      const step = this.#decide(entry)
+      const beginsWriting =
+        step.kind === 'start' || (step.kind === 'hooks' && step.phase === 'pre_start' && !entry.hasStep)
+      if (beginsWriting && entry.task && hasRivalWriter(entry.task, () => this.#runningTasks())) {
+        this.#heldBack.add(entry)
+        return
+      }
+      switch (step.kind) {
+        case 'rest':
+          this.#reportNews(entry)
+          return
+        case 'report':
+          this.#report(entry, step)
+          break
+        case 'forget':
+          this.#entries.delete(entry.taskId)
+          this.#options.onEnded?.()
+          this.#wake(entry.taskId)
+          this.#wake(ANY)
+          return
+        case 'prepare':
+        case 'start':
+        case 'hooks':
+        case 'remove-steps':
+        case 'drain':
+        case 'stop':
+        case 'remove':
+          this.#perform(entry, step)
+          return
+      }
+    }
+  }
+
+  #watchPorts(entry: Entry): void {
+    const { task, status, container } = entry
+    if (container === 'unknown') return
+    const mayServe = entry.assigned && !isTerminal(status.state) && desiredOf(entry) === 'running'
+    if (!task || !mayServe || task.httpRole === 'proxy' || container === 'absent' || container.state !== 'running') {
+      entry.ports?.close()
+      entry.ports = undefined
+      return
+    }
+    // A worker that has lost its statuses first catches up with its container.
+    if (compareTaskStates(status.state, 'starting') < 0) return
+    const { executor, clock } = this.#options
+    entry.ports ??= new PortWatch({ task, container, status, clock, executor, onChange: () => this.#poke(entry) })
+  }
+
+  #abortNeedlessHooks(entry: Entry): void {
+    const { performing } = entry
+    if (performing?.kind !== 'hooks' || entry.container === 'unknown') return
+    const step = this.#decide(entry)
+    if (step.kind !== 'hooks' || step.phase !== performing.phase) performing.abort.abort()
+  }
+
+  #runningTasks(): readonly RunningTask[] {
+    return [...this.#entries.values()].flatMap((entry) => {
+      const { task, container, performing, assigned, status } = entry
+      const runs = typeof container === 'object' && container.state === 'running'
+      if (!runs && performing?.kind !== 'start' && !entry.hasStep) return []
+      const isOver = isTerminal(status.state) || compareTaskStates(desiredOf(entry), 'complete') > 0
+      return [{ task, isStopping: !assigned || isOver, isAssigned: assigned }]
+    })
+  }
+
+  #decide(entry: Entry): Step {
+    if (this.#isHeld || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
+    const waits = entry.task !== undefined && entry.status.state === 'preparing'
+    return nextStep({
+      assigned: entry.assigned,
+      desired: desiredOf(entry),
+      status: entry.status,
+      container: entry.container,
+      // The stored tasks may be older than the cluster's, and a task that has run and is forgotten must not run again.
+      dependencies:
+        waits && (!this.#confirmed || this.#options.resolve(entry.task!) === undefined) ? 'missing' : 'present',
+      unhealthy: entry.unhealthy,
+      drain: this.#options.dataPlane && hasEndpoint(entry) && !entry.drained ? 'due' : 'none',
+      contact: this.#contact(entry)?.kind,
+      dueHooks: dueHooks(entry),
+      hasStep: entry.hasStep,
+      awaitsPorts: entry.ports?.isWaiting === true,
+      checksReadiness: checksReadiness(entry.task?.serviceLabels),
+    })
+  }
+
+  #report(entry: Entry, step: Step & { kind: 'report' }): void {
+    const { task, container } = entry
+    if (!task) return
+    const known = typeof container === 'object' ? container : undefined
+    const isSame = step.state === entry.status.state
+    const earliestMs = isSame ? parseTime(entry.status.timestamp) + 1 : 0
+    if (step.state === 'running' && !isSame) entry.ports?.hurry()
+    entry.status = {
+      state: step.state,
+      timestamp: formatTime(Math.max(earliestMs, this.#options.clock.wallMs())),
+      message: step.message,
+      error: step.error,
+      container: known
+        ? {
+            ContainerID: known.containerId,
+            ...(known.pid > 0 && { PID: known.pid }),
+            ...(known.exitCode !== 0 && { ExitCode: known.exitCode }),
+          }
+        : entry.status.container,
+      ports: known?.state === 'running' ? known.ports : [],
+      ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
+      ...this.#facts(entry, step),
+    }
+    if (step.error !== '') this.#log.info({ taskId: task.id, error: step.error }, 'task failed')
+    this.#options.onStatus(task, entry.status, entry.unhealthy)
+  }
+
+  #causeView({ task, status, container, unhealthy }: Entry): CauseView {
+    return {
+      status,
+      unhealthy,
+      container: typeof container === 'object' ? container : undefined,
+      secrets: () => task && secretsOf(task, this.#options.resolve(task)),
+    }
+  }
+
+  #facts(entry: Entry, { state, error }: Pick<TaskStatus, 'state' | 'error'>): Facts {
+    const isNotReady = state === 'running' && failsReadiness(entry)
+    const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
+    const watch = state === 'running' && this.#leaderKeepsPorts ? entry.ports : undefined
+    const { listeningPorts, missedPorts } = watch?.facts ?? entry.status
+    return {
+      ...(cause && { cause }),
+      ...(isNotReady && { isNotReady }),
+      ...(listeningPorts && { listeningPorts }),
+      ...(missedPorts && state === 'running' && { missedPorts }),
+    }
+  }
+
+  /** Reports what has changed without a change of state, such as a failed check, a new port, or late news of a kill for memory. */
+  #reportNews(entry: Entry): void {
+    const { task, status, container } = entry
+    if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
+    if (status.state !== 'running' && !container.failedCheck && !container.outOfMemory) return
+    const { cause: _cause, isNotReady: _ready, listeningPorts: _ports, missedPorts: _missed, ...rest } = status
+    const next = { ...rest, ...this.#facts(entry, status) }
+    if (isDeepStrictEqual(next, status)) return
+    entry.status = later(next)
+    this.#options.onStatus(task, entry.status, entry.unhealthy)
+  }
+
+  #perform(entry: Entry, step: Effect): void {
+    const abort = new AbortController()
+    entry.performing = { ...step, abort }
+    if (step.kind === 'start') entry.hasTriedStart = true
+    if (step.kind === 'hooks' && step.phase === 'pre_start') entry.hasStep = true
+    if ('why' in step && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
+      entry.unhealthy = true
+      const cause = unhealthyCause(this.#causeView(entry))
+      if (cause) entry.status = later({ ...entry.status, cause })
+      // Report that the running task is unhealthy, so that managers withdraw its end point.
+      if (entry.status.state === 'running')
+        entry.status = {
+          ...entry.status,
+          timestamp: formatTime(Math.max(parseTime(entry.status.timestamp) + 1, this.#options.clock.wallMs())),
+          error: UNHEALTHY,
+        }
+      this.#options.onStatus(entry.task, entry.status, true)
+    }
+    this.#scope.spawn(`task ${entry.taskId}`, async () => {
+      try {
+        const container = await this.#effect(entry, step, abort.signal)
+        if (container === 'absent') entry.container = 'absent'
+        // Ignore the result if the engine has stopped answering in the meantime: its next list will show the state.
+        // `#observe` also ignores the result if an event has already brought a newer state.
+        else if (container !== 'unchanged' && (entry.container !== 'unknown' || this.#listed)) this.#observe(container)
+        entry.failuresInRow = 0
+      } catch (error) {
+        this.#failed(entry, step, error)
+      } finally {
+        entry.performing = undefined
+      }
+      this.#poke(entry)
+      this.#wake(entry.taskId)
+    })
+  }
+
+  async #effect(entry: Entry, step: Effect, signal: AbortSignal): Promise<ObservedContainer | 'absent' | 'unchanged'> {
+    const { executor, resolve, volumes } = this.#options
+    switch (step.kind) {
+      case 'prepare': {
+        for (const volume of entry.task?.requiredVolumes ?? []) {
+          if (volumes && !(await volumes.has(volume))) throw taskFailed(volumeGone(volume.name).message)
+        }
+        const complete = entry.task && resolve(entry.task)
+        return complete ? executor.prepare(complete, signal) : 'absent'
+      }
+      case 'start': {
+        if (entry.task) await volumes?.beginWriting(entry.task)
+        const started = await executor.start(step.container, signal)
+        if (entry.task?.httpRole !== 'proxy') return started
+        this.#observe(started)
+        await this.#options.proxyReady?.(entry.taskId, signal)
+        return started
+      }
+      case 'hooks':
+        if (step.phase === 'pre_start' && entry.task) await volumes?.beginWriting(entry.task)
+        await executor.runHooks(step.container, step.phase, signal)
+        entry.endedHooks.add(step.phase)
+        if (step.phase === 'pre_start') entry.hasStep = false
+        return 'unchanged'
+      case 'remove-steps':
+        await executor.removeSteps(entry.taskId, signal)
+        entry.hasStep = false
+        return 'unchanged'
+      case 'drain':
+        await this.#drain(entry, signal)
+        entry.drained = true
+        return 'unchanged'
+      case 'stop':
+        return (await executor.stop(step.container, signal)) ?? 'absent'
+      case 'remove':
+        await executor.remove(step.container, signal)
+        return 'absent'
+    }
+  }
+
+  /**
+   * Waits until no node sends new connections to the task, and then until the task's connections are idle. The second wait is limited to
+   * the service's drain time.
+   */
+  async #drain(entry: Entry, signal: AbortSignal): Promise<void> {
+    const { clock, dataPlane } = this.#options
+    const startMs = clock.nowMs()
+    // Managers keep a task in the assignments until its end point is withdrawn, so a task that they have removed needs no wait.
+    while (entry.assigned && !entry.withdrawn && !signal.aborted) {
+      const leftMs = startMs + this.#withdrawalMaxMs - clock.nowMs()
+      if (leftMs <= 0) break
+      const late = new AbortController()
+      const timer = clock.setTimer(leftMs, () => late.abort())
+      await this.#nextChange(entry.taskId, AbortSignal.any([signal, late.signal]))
+      timer.cancel()
+    }
+    const maxMs = drainTimeMs(entry.task?.serviceLabels)
+    if (maxMs > 0 && !signal.aborted)
+      await dataPlane?.drained({ taskId: entry.taskId, quietMs: Math.min(QUIET_MS, maxMs), maxMs }, signal)
+  }
+
+  #failed(entry: Entry, step: Effect, error: unknown): void {
+    if (error instanceof AssertionError) throw error
+    const code = errorCode(error)
+    if (code === 'STEP_ABORTED') return
+    if (step.kind === 'hooks' && this.#endsHooks(entry, step.phase, error)) return
+    const final = code === 'TASK_FAILED' && (step.kind === 'prepare' || step.kind === 'start')
+    // A worker that stops no longer hears the container's exit code. Its next start finds the failure, as after a crash.
+    if (final && step.kind === 'start' && this.#scope.signal.aborted) return
+    if (final) {
+      if (!isTerminal(entry.status.state)) this.#report(entry, failure(entry.status, errorMessage(error)))
+      return
+    }
+    // The engine does not answer, or could not stop or remove the container: try again until it succeeds.
+    const delayMs = jitteredMs(backoffMs(RETRY_MS, entry.failuresInRow++), this.#options.random)
+    this.#log.warn(
+      { taskId: entry.taskId, step: step.kind, err: errorMessage(error) },
+      'could not carry out a step of a task, will try again',
+    )
+    entry.retry = this.#options.clock.setTimer(delayMs, () => {
+      entry.retry = undefined
+      this.#poke(entry)
+    })
+  }
+
+  /** @returns false if the hooks are to be tried again */
+  #endsHooks(entry: Entry, phase: HookPhase, error: unknown): boolean {
+    const isFinal =
+      errorCode(error) === 'TASK_FAILED' || (phase === 'pre_stop' && entry.failuresInRow >= PRE_STOP_RETRIES)
+    if (!isFinal) return false
+    const { state, message } = entry.status
+    if (phase === 'pre_stop') {
+      entry.endedHooks.add(phase)
+      this.#log.warn({ taskId: entry.taskId, err: errorMessage(error) }, 'pre_stop failed, stopping the task anyway')
+    } else if (state === 'starting') this.#report(entry, { kind: 'report', state, message, error: errorMessage(error) })
+    return true
+  }
+
+  #wake(taskId: string): void {
+    const waiting = this.#waiting.get(taskId)
+    this.#waiting.delete(taskId)
+    for (const wake of waiting ?? []) wake()
+  }
+
+  #nextChange(taskId: string, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const waiting = this.#waiting.get(taskId) ?? new Set()
+      this.#waiting.set(taskId, waiting)
+      const wake = () => {
+        signal.removeEventListener('abort', wake)
+        waiting.delete(wake)
+        resolve()
+      }
+      waiting.add(wake)
+      signal.addEventListener('abort', wake, { once: true })
+    })
+  }
+}
+
+const RANK = { created: 0, running: 1, exited: 2 } as const
+
+/** Managers take only a later status of the same state. One millisecond is enough, and users still see since when the state lasts. */
+function later(status: TaskStatus): TaskStatus {
+  return { ...status, timestamp: formatTime(parseTime(status.timestamp) + 1) }
+}
+
+function lastSeen(entry: Entry): ObservedContainer | undefined {
+  if (entry.container === 'unknown') return entry.lastSeen
+  return entry.container === 'absent' ? undefined : entry.container
+}
+
+function desiredOf(entry: Entry): Task['desiredState'] {
+  return entry.task?.desiredState ?? 'remove'
+}
+
+function dueHooks({ task, status, container, endedHooks }: Entry): readonly HookPhase[] {
+  const isStarting = compareTaskStates(status.state, 'running') < 0
+  const atStart = (['pre_start', 'post_start'] as const).filter(
+    (phase) => isStarting && taskHooks(phase, task?.serviceLabels).length > 0,
+  )
+  const atStop = typeof container === 'object' && container.hasPreStop ? (['pre_stop'] as const) : []
+  return [...atStart, ...atStop].filter((phase) => !endedHooks.has(phase))
+}
+
+function hasEndpoint({ task }: Entry): boolean {
+  return task?.attachments.some(({ addresses }) => addresses.length > 0) === true
+}
+
+/** An engine that restarts calls every container `starting` again, so only a check that passes brings a task back. */
+function failsReadiness({ task, status, container }: Entry): boolean {
+  if (!checksReadiness(task?.serviceLabels)) return false
+  const health = typeof container === 'object' && container.state === 'running' ? container.health : undefined
+  return health === 'unhealthy' || (status.isNotReady === true && health !== 'healthy')
+}

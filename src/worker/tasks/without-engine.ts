@@ -1,0 +1,55 @@
+// Decides what becomes of a task while its engine says nothing about it. Only the kernel then shows whether a container runs, and nothing
+// shows its exit code. Pure.
+
+import { writesToMount } from '../../api/object-facts.ts'
+import type { Task, TaskStatus } from '../../api/objects.ts'
+import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
+import type { EngineLoss, ObservedContainer } from '../executor.ts'
+
+export interface LastKnown {
+  readonly taskId: string
+  /** undefined if the managers do not list the task */
+  readonly task: Task | undefined
+  readonly status: TaskStatus
+  /** as the engine has last shown it */
+  readonly container: ObservedContainer | undefined
+  /** this process has asked the engine to start the container */
+  readonly hasTriedStart: boolean
+  /** the container of a `pre_start` step may exist */
+  readonly hasStep: boolean
+}
+
+/** `unsettled`: the task's program runs, may run, or may have completed. `idle`: nothing of it runs, and it has no status to report. */
+export type Outcome = 'unsettled' | 'idle' | 'shutdown' | 'failed' | 'rejected'
+
+export const PROCESS_GONE = 'the container has ended, and the Docker Engine does not tell how'
+export const NOT_STARTED = 'the Docker Engine does not answer'
+
+/**
+ * Call this when the engine has been away for longer than a restart takes.
+ * @param runs whether the process of a running container exists; undefined if that cannot be seen
+ * @param loss undefined: the engine hangs
+ */
+export function outcomeWithoutEngine(
+  known: LastKnown,
+  runs: boolean | undefined,
+  loss: EngineLoss | undefined,
+): Outcome {
+  const { task, status, container, hasTriedStart, hasStep } = known
+  if (container?.state === 'running' && runs !== false) return 'unsettled'
+  if (hasStep && !loss?.isShuttingDown) return 'unsettled'
+  if (!task || isTerminal(status.state)) return 'idle'
+  const isCreated = container?.state === 'created'
+  const hasBegun = isCreated ? hasTriedStart : compareTaskStates(status.state, 'starting') >= 0
+  const mayRun = hasBegun && (isCreated || !container) && !loss?.isShuttingDown
+  if (mayRun && (status.state === 'running' || writesToMount(task))) return 'unsettled'
+  // An engine without live-restore would call the task failed too.
+  if (hasBegun && mayComplete(task) && loss?.hasLiveRestore !== false) return 'unsettled'
+  if (!isToRun(task.desiredState)) return 'shutdown'
+  return hasBegun ? 'failed' : 'rejected'
+}
+
+/** Whether the exit code decides if the work is done again, as for a migration. */
+function mayComplete({ jobIteration, spec }: Task): boolean {
+  return jobIteration !== undefined || (spec.RestartPolicy?.Condition || 'any') !== 'any'
+}
