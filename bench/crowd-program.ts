@@ -15,8 +15,8 @@ import { OWN_FEATURE_LEVEL } from '../src/manager/store/own-level.ts'
 import { Agent } from '../src/worker/agent.ts'
 import type { ObservedContainer } from '../src/worker/executor.ts'
 import { fromRecords, type WorkerStorage } from '../src/worker/storage/worker-storage.ts'
-import { SimulatedEngine } from '../test/sim/simulated-engine.ts'
-import { SimulatedExecutor } from '../test/sim/simulated-executor.ts'
+import { SimulatedEngine } from '../test/sim/machine/simulated-engine.ts'
+import { SimulatedExecutor } from '../test/sim/machine/simulated-executor.ts'
 import { thinningDialer } from './thinning-dialer.ts'
 
 export interface CrowdPlan {

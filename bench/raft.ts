@@ -13,7 +13,7 @@ import { RaftNode } from '../src/raft/raft-node.ts'
 import type { StateMachine } from '../src/raft/raft-node-types.ts'
 import { RaftStorage } from '../src/raft/raft-storage.ts'
 import { RecordCodec } from '../src/raft/record-codec.ts'
-import { SimulatedNetwork } from '../test/sim/network.ts'
+import { SimulatedNetwork } from '../test/sim/world/network.ts'
 
 const seconds = Number(process.argv[2] ?? 3)
 const DATA = new Uint8Array(300).fill(1)

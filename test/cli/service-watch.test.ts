@@ -6,7 +6,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { latestOfSlot } from '../../src/cli/commands/service/logs.ts'
 import { RetryingReader } from '../../src/cli/docker/retrying-reader.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const SECOND_NS = 1e9
 const HOUR_NS = 3600 * SECOND_NS

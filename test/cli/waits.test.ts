@@ -11,7 +11,7 @@ import t from 'tap'
 import { groups, topCommands } from '../../src/cli/registry.ts'
 import { run } from '../../src/cli/run.ts'
 import type { Timer } from '../../src/lib/time/clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const MINUTE_MS = 60_000
 const folder = mkdtempSync(join(tmpdir(), 'cli-waits-'))

@@ -11,7 +11,7 @@ import { WatchOutput } from '../../src/cli/commands/stack/watch/watch-output.ts'
 import type { Copy } from '../../src/cli/commands/stack/watch/watch-rule.ts'
 import type { ApiClient } from '../../src/cli/docker/client.ts'
 import { Scope } from '../../src/lib/async/scope.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 function setUp(t: Test) {
   const scope = new Scope(new AbortController().signal)

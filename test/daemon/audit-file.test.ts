@@ -10,7 +10,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { creationOf } from '../../src/manager/audit/audited-proposer.ts'
 import { Store } from '../../src/manager/store/store.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aCluster } from '../support/objects.ts'
 
 class Node {

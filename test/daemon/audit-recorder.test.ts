@@ -7,7 +7,7 @@ import { Recorder } from '../../src/daemon/api/audit/recorder.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { compareRecords } from '../../src/manager/audit/surplus.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 
 function record(over: Partial<AuditRecord>): AuditRecord {

@@ -12,7 +12,7 @@ import { foldersOf } from '../../src/daemon/disk/engine-folders.ts'
 import { ReserveFile } from '../../src/daemon/disk/reserve-file.ts'
 import { parseOptions } from '../../src/daemon/options.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const MIB = 2 ** 20
 const GIB = 2 ** 30

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ask } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 

@@ -11,7 +11,7 @@ import { Engine } from '../../src/daemon/engine/engine.ts'
 import { EngineSwarmWatch } from '../../src/daemon/engine-swarm-watch.ts'
 import { type Log, silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ask } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 

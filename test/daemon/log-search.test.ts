@@ -7,7 +7,7 @@ import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import { compileGrep, LogSearch } from '../../src/api/logs/log-search.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { replicatedSpec } from '../manager/support/small-cluster.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 const { signal } = new AbortController()

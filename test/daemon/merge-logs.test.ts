@@ -4,7 +4,7 @@ import t from 'tap'
 import { type Log, type MergeOptions, mergeLogs, type TimedLine } from '../../src/daemon/api/cluster/logs/merge-logs.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const line = (timeUs: number, text = String(timeUs)): TimedLine => ({ timeUs, bytes: Buffer.from(`${text}\n`) })
 

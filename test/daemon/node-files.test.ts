@@ -10,7 +10,7 @@ import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
 import { openNodeFiles } from '../../src/daemon/node-files.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { TestAuthority } from '../support/credentials.ts'
 import { DAMAGES, damageFile, filesBelow } from '../support/file-damage.ts'
 

@@ -19,7 +19,7 @@ import {
 import { type UsageRequest, usagePlan } from '../../src/manager/usage/usage-plan.ts'
 import { usageRows } from '../../src/manager/usage/usage-rows.ts'
 import { replicatedSpec } from '../manager/support/small-cluster.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ask as request } from '../support/api-client.ts'
 import { MeteredNode } from '../support/metered-node.ts'
 import { aNode } from '../support/objects.ts'

@@ -19,8 +19,8 @@ import type { IssueReply } from '../../src/manager/ca/issue-request.ts'
 import { newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { LogKeeper } from '../../src/worker/logs/log-keeper.ts'
-import { containerOf, logLine, memoryFolder, SimulatedLogs } from '../sim/simulated-logs.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { containerOf, logLine, memoryFolder, SimulatedLogs } from '../sim/machine/simulated-logs.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aCluster, aTask } from '../support/objects.ts'
 
 const HOUR_MS = 3_600_000

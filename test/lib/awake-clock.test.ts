@@ -3,8 +3,8 @@
 import t from 'tap'
 import { AwakeClock, LOOKS, realClock } from '../../src/lib/time/awake-clock.ts'
 import { untilMultipleMs } from '../../src/lib/time/clock.ts'
-import { StallingClock } from '../sim/stalling-clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { StallingClock } from '../sim/world/stalling-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 function world(lookMs: number = LOOKS.close) {
   const time = new VirtualClock()

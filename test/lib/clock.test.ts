@@ -3,7 +3,7 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { formatTime, parseTime, sleep } from '../../src/lib/time/clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 t.test('any signal ends a sleep, which leaves nothing at the others', async (t) => {
   const [lasting, wake] = [new AbortController(), new AbortController()]

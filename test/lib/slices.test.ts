@@ -3,7 +3,7 @@
 import t from 'tap'
 import { SlicedQueue } from '../../src/lib/async/slices.ts'
 import type { Clock } from '../../src/lib/time/clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 t.test('jobs run once, in order, and a slice in each turn', async (t) => {
   const virtual = new VirtualClock()

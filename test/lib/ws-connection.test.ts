@@ -14,7 +14,7 @@ import { clientOf, createTlsServer, splitAddress, type TlsCredentials } from '..
 import { PeerClient, readBody, requestOverTls } from '../../src/lib/net/tls-request.ts'
 import { type ConnectionLimits, refuseUpgrade, WsAcceptor, WsDialer } from '../../src/lib/net/ws-connection.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
 const clock = new SystemClock()

@@ -20,7 +20,7 @@ import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change, Transaction } from '../../src/manager/store/types.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { MAX_ENTRY_BYTES } from '../../src/raft/types.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 import { aCluster, aService } from '../support/objects.ts'
 

@@ -4,7 +4,7 @@ import t from 'tap'
 import { settingsFromJson } from '../../src/api/channel-json.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { channelRequest } from '../../src/manager/notify/channel-request.ts'
-import { type Attempt, NotifiedCluster } from '../sim/notified-cluster.ts'
+import { type Attempt, NotifiedCluster } from '../sim/subsystems/notified-cluster.ts'
 
 const HOSTILE = '<!channel> @everyone ``` <b>&[x](https://evil.test) *a*\r\nTitle: x\u001b[2J\u202e'
 const SHOWN = String.raw`<!channel> @everyone ${'```'} <b>&[x](https://evil.test) *a*\u000d\u000aTitle: x\u001b[2J\u202e`

@@ -5,7 +5,7 @@ import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { compareTaskStates } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { leftBehind } from '../sim/cluster-checkers.ts'
+import { leftBehind } from '../sim/cluster/cluster-checkers.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 

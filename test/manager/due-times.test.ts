@@ -3,7 +3,7 @@
 import t from 'tap'
 import { parseExpression } from '../../src/api/cron/expression.ts'
 import { countDue, lastDueMs, nextDueMs, type Timing } from '../../src/manager/cron/due-times.ts'
-import { expectedDueTimes, PLANS, ZONES } from '../sim/schedule-oracle.ts'
+import { expectedDueTimes, PLANS, ZONES } from '../sim/subsystems/schedule-oracle.ts'
 import { variants } from '../support/soak.ts'
 
 function timingOf(text: string): Timing {

@@ -10,7 +10,7 @@ import { packChanges } from '../../src/manager/loop/pack-changes.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change, StoreEvent, Transaction } from '../../src/manager/store/types.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aConfig, aTask } from '../support/objects.ts'
 
 /** A transaction that contains its key. */

@@ -1,4 +1,4 @@
-// What the leader tells a channel, and when. test/sim/notify-simulation.ts mixes these cases with faults.
+// What the leader tells a channel, and when. test/sim/subsystems/notify-simulation.ts mixes these cases with faults.
 
 import t, { type Test } from 'tap'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
@@ -7,7 +7,7 @@ import { atOnce } from '../../src/lib/async/slices.ts'
 import { muteChannel, removeChannel } from '../../src/manager/control/cluster/channels.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
-import { DELIVERED, NotifiedCluster } from '../sim/notified-cluster.ts'
+import { DELIVERED, NotifiedCluster } from '../sim/subsystems/notified-cluster.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

@@ -10,8 +10,8 @@ import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { RecordPacer } from '../../src/manager/dispatcher/record-pacer.ts'
 import type { Change } from '../../src/manager/store/types.ts'
-import { QUIET_REPORT } from '../sim/simulated-data-plane.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 

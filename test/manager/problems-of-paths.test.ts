@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { type DataPlaneReport, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../src/api/data-plane.ts'
 import { peerOf } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
-import { QUIET_REPORT } from '../sim/simulated-data-plane.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { listed, problemsOf } from './support/problem-watch.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 

@@ -9,7 +9,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change } from '../../src/manager/store/types.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aCluster, aSecret } from '../support/objects.ts'
 
 interface Leader {

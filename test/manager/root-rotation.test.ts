@@ -26,7 +26,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import type { Proposer } from '../../src/manager/store/types.ts'
 import { rootDigest } from '../../src/manager/trust/join-token.ts'
 import { trustDigests } from '../../src/manager/trust/trusted-roots.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { aNode } from '../support/objects.ts'
 

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { SessionGate, type Standing } from '../../src/manager/session-gate.ts'
-import { StallingClock } from '../sim/stalling-clock.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { StallingClock } from '../sim/world/stalling-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 function afterLeaderLoss(workers: number) {
   const clock = new VirtualClock()

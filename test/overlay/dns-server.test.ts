@@ -12,7 +12,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { DnsServer } from '../../src/overlay/dns/dns-server.ts'
 import { EngineNames } from '../../src/overlay/driver/engine-names.ts'
 import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 interface Reply {
   readonly rcode: string

@@ -11,7 +11,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { planProbes } from '../../src/overlay/probe/probe-plan.ts'
 import { probe } from '../../src/overlay/probe/prober.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
-import { QUIET_REPORT } from '../sim/simulated-data-plane.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { aCluster, aNetwork, aNode, aTask, statusOf } from '../support/objects.ts'
 
 const NAMESPACE = '/run/netns/swarmctl'

@@ -1,5 +1,5 @@
 // What a node does with its doubts, what it accepts from others, and the watch of its upstream name servers. The probes themselves run in
-// test/sim/path-simulation.ts.
+// test/sim/subsystems/path-simulation.ts.
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +16,7 @@ import { encodeNotice, LISTED_MAX, parseDatagram } from '../../src/overlay/probe
 import { deadTasksOf } from '../../src/overlay/probe/path-survey.ts'
 import { type Findings, NO_FINDINGS } from '../../src/overlay/probe/path-watch.ts'
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { endpoint, localOf, network, peer, service } from './support/records.ts'
 
 const TASKS = [1, 2, 3].map((at) => endpoint(`t${at}`, 'front', at, [`10.0.1.1${at}`], { slot: at }))

@@ -24,7 +24,7 @@ import { removeDataPlane } from '../../src/overlay/process/remove.ts'
 import { inheritedSockets } from '../../src/overlay/process/systemd-sockets.ts'
 import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { StateFile } from '../../src/overlay/records/state-file.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const self = { nodeId: 'node1', number: 1, address: '192.0.2.1', dataPathPort: 4789 }
 const endpoint = (taskId: string, address: string): OverlayEndpoint => ({

@@ -9,7 +9,7 @@ import { RaftLog } from '../../src/raft/log.ts'
 import { hasQuorum, isVoter, quorumValue, type VoterSets, voteResult } from '../../src/raft/quorum.ts'
 import { EMPTY_STATE } from '../../src/raft/stored-state.ts'
 import type { ConfChangeStep, ConfState, Entry } from '../../src/raft/types.ts'
-import { isLinearizable } from '../sim/linearizability.ts'
+import { isLinearizable } from '../sim/raft/linearizability.ts'
 
 const IDS = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 const idSets = fc.subarray(IDS)

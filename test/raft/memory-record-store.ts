@@ -1,4 +1,4 @@
-// Keeps Raft's records in memory, for tests. The simulator's faulty disk (test/sim/disk.ts) implements the same
+// Keeps Raft's records in memory, for tests. The simulator's faulty disk (test/sim/world/disk.ts) implements the same
 // interface.
 
 import { compareText } from '../../src/lib/text/compare-text.ts'

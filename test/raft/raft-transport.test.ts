@@ -9,8 +9,8 @@ import { messageBytes } from '../../src/raft/message-codec.ts'
 import { splitMessage } from '../../src/raft/split-message.ts'
 import { decodeFrame, encodeFrame, encodeMessages } from '../../src/raft/transport-frames.ts'
 import type { Entry, Message } from '../../src/raft/types.ts'
-import { SimulatedNetwork } from '../sim/network.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { SimulatedNetwork } from '../sim/world/network.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const BOTH = { from: 'a', to: 'b', term: 7 } as const
 

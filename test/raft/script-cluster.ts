@@ -7,8 +7,8 @@ import type { CoreLimits, Ready } from '../../src/raft/core-types.ts'
 import { SAFETY_RULES, type SafetyRules } from '../../src/raft/rules.ts'
 import { bootstrapState, EMPTY_STATE } from '../../src/raft/stored-state.ts'
 import type { ConfChangeStep, ConfState, Entry, Message, RaftId, StoredState } from '../../src/raft/types.ts'
-import { RaftCheckers } from '../sim/raft-checkers.ts'
-import { SimDisk } from '../sim/raft-disk.ts'
+import { RaftCheckers } from '../sim/raft/raft-checkers.ts'
+import { SimDisk } from '../sim/raft/raft-disk.ts'
 
 interface ScriptMember {
   readonly id: RaftId

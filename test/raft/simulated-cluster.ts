@@ -10,9 +10,9 @@ import type { RaftConfig, RaftNodeEvent, StateMachine } from '../../src/raft/raf
 import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../src/raft/record-codec.ts'
 import type { Member } from '../../src/raft/types.ts'
-import { SimulatedDisk } from '../sim/disk.ts'
-import { SimulatedNetwork } from '../sim/network.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { SimulatedDisk } from '../sim/world/disk.ts'
+import { SimulatedNetwork } from '../sim/world/network.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 /** Stores the text of every entry, and answers with their number. */
 export class TextList implements StateMachine<number> {

@@ -5,10 +5,10 @@ import { SystemRandom } from '../../src/lib/random.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull, soakTest, variants } from '../support/soak.ts'
-import { ClusterCheckers } from './cluster-checkers.ts'
-import { type ClusterProfile, drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster-profile.ts'
+import { ClusterCheckers } from './cluster/cluster-checkers.ts'
+import { type ClusterProfile, drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster/cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
-import { ClusterViolation } from './cluster-violation.ts'
+import { ClusterViolation } from './world/cluster-violation.ts'
 
 /** Shorter than the runs of `make sim`, with all other values from the seed. */
 const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000, stormMs: 20_000, maxServices: 4 }

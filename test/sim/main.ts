@@ -5,19 +5,19 @@
 // `certificates`, `schedules`, `notify`, `logs`, `routes`, `paths`, `images` or `usage`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
-import { simulateCertificates } from './certificate-simulation.ts'
-import { drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster-profile.ts'
+import { drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster/cluster-profile.ts'
+import type { Marks } from './cluster/simulated-cluster.ts'
 import { simulateCluster } from './cluster-simulation.ts'
-import { simulateImages } from './image-simulation.ts'
-import { simulateLogs } from './log-simulation.ts'
-import { simulateNotifications } from './notify-simulation.ts'
-import { simulatePaths } from './path-simulation.ts'
-import { simulateNodes } from './raft-node-simulation.ts'
-import { simulate } from './raft-simulation.ts'
-import { simulateRoutes } from './route-simulation.ts'
-import { simulateSchedules } from './schedule-simulation.ts'
-import type { Marks } from './simulated-cluster.ts'
-import { simulateUsage } from './usage-simulation.ts'
+import { simulateNodes } from './raft/raft-node-simulation.ts'
+import { simulate } from './raft/raft-simulation.ts'
+import { simulateCertificates } from './subsystems/certificate-simulation.ts'
+import { simulateImages } from './subsystems/image-simulation.ts'
+import { simulateLogs } from './subsystems/log-simulation.ts'
+import { simulateNotifications } from './subsystems/notify-simulation.ts'
+import { simulatePaths } from './subsystems/path-simulation.ts'
+import { simulateRoutes } from './subsystems/route-simulation.ts'
+import { simulateSchedules } from './subsystems/schedule-simulation.ts'
+import { simulateUsage } from './subsystems/usage-simulation.ts'
 
 interface Outcome {
   readonly digest: string

@@ -1,9 +1,9 @@
 // One short run for each promise to the clients of a service: a scenario with fixed settings on a small cluster, without faults.
 
 import t from 'tap'
-import type { ClusterProfile } from './cluster-profile.ts'
-import type { Scenario } from './cluster-scenarios.ts'
+import type { ClusterProfile } from './cluster/cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
+import type { Scenario } from './scenarios/cluster-scenarios.ts'
 
 const ONLY_THE_SCENARIO: Partial<ClusterProfile> = {
   hasClient: true,

@@ -16,7 +16,7 @@ import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import { LevelWorkerStorage } from '../../src/worker/storage/level-worker-storage.ts'
 import { BOX_IMAGE, WorkerEngine } from '../e2e/worker-engine.ts'
-import { SimulatedNetwork } from '../sim/network.ts'
+import { SimulatedNetwork } from '../sim/world/network.ts'
 import { FakeManager } from '../worker/fake-manager.ts'
 import { makeResolvedTask, makeSecret, makeTask } from '../worker/task-factory.ts'
 

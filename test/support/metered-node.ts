@@ -7,7 +7,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { NO_COUNTS, type Reading } from '../../src/worker/usage/meter.ts'
 import { UsageMonitor } from '../../src/worker/usage/usage-monitor.ts'
-import type { VirtualClock } from '../sim/virtual-clock.ts'
+import type { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 class MeteredContainer {
   readonly startMs: number

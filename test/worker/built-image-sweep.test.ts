@@ -8,7 +8,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { BuiltImageSweep, SPARED_MS } from '../../src/worker/docker/built-image-sweep.ts'
 import { dockerOver, type EngineRequest } from '../../src/worker/docker/docker-over.ts'
 import { Dispatched, node } from '../manager/support/dispatched.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aService } from '../support/objects.ts'
 
 const built = (letters: string): string =>

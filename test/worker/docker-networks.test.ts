@@ -17,7 +17,7 @@ import { asksForGateway, gatewayIn, withGateway } from '../../src/worker/docker/
 import { LocalNetworks } from '../../src/worker/docker/local-networks.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import { containerNetworks, hostsFile, withSiblings } from '../../src/worker/docker/task-networks.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { META, makeResolvedTask, makeTask } from './task-factory.ts'
 
 const FACTS = {

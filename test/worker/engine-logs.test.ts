@@ -13,8 +13,8 @@ import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { LogLinks } from '../../src/worker/docker/log-links.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { streamSource } from '../../src/worker/streams/stream-source.ts'
-import { containerOf } from '../sim/simulated-logs.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { containerOf } from '../sim/machine/simulated-logs.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const { signal } = new AbortController()
 const options = { follow: false, tail: undefined, since: '', until: '', stdout: true, stderr: true }

@@ -4,7 +4,7 @@ import t from 'tap'
 import { OUTAGE_MS } from '../../src/api/engine-outage.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { isServing } from '../../src/manager/tasks/serving.ts'
-import type { Behaviour } from '../sim/simulated-engine.ts'
+import type { Behaviour } from '../sim/machine/simulated-engine.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
 

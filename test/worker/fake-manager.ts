@@ -14,7 +14,7 @@ import type { TaskStatus } from '../../src/api/objects.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import type { CloseInfo, Connection } from '../../src/lib/net/connection.ts'
 import { Standbys } from '../../src/manager/standbys.ts'
-import type { SimulatedNetwork } from '../sim/network.ts'
+import type { SimulatedNetwork } from '../sim/world/network.ts'
 
 type Mode = { readonly kind: 'leads' } | { readonly kind: 'redirects'; readonly leader: ManagerAddress | undefined }
 

@@ -6,7 +6,7 @@ import { Scope } from '../../src/lib/async/scope.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { type MissingImage, stepAborted } from '../../src/worker/executor.ts'
 import { ImagePrefetcher } from '../../src/worker/images/image-prefetcher.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
 

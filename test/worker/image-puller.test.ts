@@ -13,7 +13,7 @@ import { ImageFetcher } from '../../src/worker/docker/image-fetcher.ts'
 import { ImagePuller } from '../../src/worker/docker/image-puller.ts'
 import { isPullRefusal, missingImageText } from '../../src/worker/docker/pull-refusal.ts'
 import { PULL_TIMEOUT_MS, PullWatch, STALL_MS } from '../../src/worker/docker/pull-watch.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const DIGEST = `sha256:${'b'.repeat(64)}`
 const never = new AbortController().signal

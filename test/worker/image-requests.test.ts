@@ -1,4 +1,4 @@
-// What a worker does about a missing image if its leader is old, or its task ends. test/sim/image-simulation.ts has the rest.
+// What a worker does about a missing image if its leader is old, or its task ends. test/sim/subsystems/image-simulation.ts has the rest.
 
 import t from 'tap'
 import type { WorkerMessage } from '../../src/api/dispatcher.ts'

@@ -12,7 +12,7 @@ import type { CatalogVolume } from '../../src/worker/volumes/volume-catalog.ts'
 import { type MarkedVolume, VolumeMarks } from '../../src/worker/volumes/volume-marks.ts'
 import { VolumeReport } from '../../src/worker/volumes/volume-report.ts'
 import { inventory } from '../manager/support/volume-cluster.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const ORIGINAL = 'data.replaced-20260101-000000'
 const COPY = 'data.lost-20260101-000003-copy'

@@ -17,7 +17,7 @@ import { LogPacker } from '../../src/worker/logs/log-file.ts'
 import { logFolder } from '../../src/worker/logs/log-folder.ts'
 import { LogStore } from '../../src/worker/logs/log-store.ts'
 import { taskLogStream } from '../../src/worker/logs/log-streams.ts'
-import { containerOf, logLine, memoryFolder } from '../sim/simulated-logs.ts'
+import { containerOf, logLine, memoryFolder } from '../sim/machine/simulated-logs.ts'
 import { damageFile, filesBelow } from '../support/file-damage.ts'
 
 const BOUNDS = { sizeBytes: 2 ** 20, ageMs: 1_000 }

@@ -7,7 +7,7 @@ import { causeLine } from '../../src/api/observe/task-cause.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import { MemoryWatch } from '../../src/worker/usage/memory-watch.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const MIB = 2 ** 20
 const ID = 'c0ffee'.padEnd(64, '0')

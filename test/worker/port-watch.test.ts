@@ -4,7 +4,7 @@ import t from 'tap'
 import type { TaskStatus } from '../../src/api/objects.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { PortWatch } from '../../src/worker/tasks/port-watch.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { makeTask } from './task-factory.ts'
 
 const MINUTE_MS = 60_000

@@ -1,9 +1,9 @@
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { type Behaviour, SimulatedEngine } from '../sim/simulated-engine.ts'
-import { SimulatedExecutor } from '../sim/simulated-executor.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { type Behaviour, SimulatedEngine } from '../sim/machine/simulated-engine.ts'
+import { SimulatedExecutor } from '../sim/machine/simulated-executor.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { executorConformance, FIXTURE_MEMORY_BYTES, type Fixture } from './executor-conformance.ts'
 import { makeTask } from './task-factory.ts'
 

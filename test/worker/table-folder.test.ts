@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import t from 'tap'
 import { TableFolder } from '../../src/worker/docker/table-folder.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
-import { VirtualClock } from '../sim/virtual-clock.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const empty = (...paths: readonly string[]): ReadonlyMap<string, string> => new Map(paths.map((path) => [path, '']))
 

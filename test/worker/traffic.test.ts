@@ -9,7 +9,7 @@ import { workerNeed } from '../../src/api/worker-needs.ts'
 import { isServing } from '../../src/manager/tasks/serving.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { listenWait } from '../../src/worker/tasks/listen-wait.ts'
-import type { Behaviour } from '../sim/simulated-engine.ts'
+import type { Behaviour } from '../sim/machine/simulated-engine.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
 

@@ -20,9 +20,9 @@ import { imagesOfReleases } from '../../../src/manager/specs/release-needs.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, Transaction } from '../../../src/manager/store/types.ts'
-import { SimulatedNetwork } from '../../sim/network.ts'
-import { StallingClock } from '../../sim/stalling-clock.ts'
-import { VirtualClock } from '../../sim/virtual-clock.ts'
+import { SimulatedNetwork } from '../../sim/world/network.ts'
+import { StallingClock } from '../../sim/world/stalling-clock.ts'
+import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
 
 const ENTRY_MS = 2

@@ -7,8 +7,8 @@ import { Manager } from '../../../src/manager/manager.ts'
 import { RaftStorage } from '../../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../../src/raft/record-codec.ts'
 import type { RaftTransport } from '../../../src/raft/transport.ts'
-import type { SimulatedDisk } from '../../sim/disk.ts'
-import type { VirtualClock } from '../../sim/virtual-clock.ts'
+import type { SimulatedDisk } from '../../sim/world/disk.ts'
+import type { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode, aService } from '../../support/objects.ts'
 
 const NO_PEERS: RaftTransport = {

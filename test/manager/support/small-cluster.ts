@@ -17,8 +17,8 @@ import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manage
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
-import { StallingClock } from '../../sim/stalling-clock.ts'
-import { VirtualClock } from '../../sim/virtual-clock.ts'
+import { StallingClock } from '../../sim/world/stalling-clock.ts'
+import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 import { aCluster, aNode, aService } from '../../support/objects.ts'
 
 const ENTRY_MS = 2

@@ -1,0 +1,75 @@
+// The commands that wait for a service, with the production ServiceWatch. When one ends with exit code 0, the client must agree.
+
+import { ServiceWatch } from '../../../src/api/convergence/service-watch.ts'
+import type { NodeJson } from '../../../src/api/docker-json.ts'
+import type { Service } from '../../../src/api/objects.ts'
+import { serviceJson, taskJson } from '../../../src/manager/render/render.ts'
+import { isUpToDate } from '../../../src/manager/specs/up-to-date.ts'
+import type { StoreView } from '../../../src/manager/store/types.ts'
+import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import { ClusterViolation } from '../world/cluster-violation.ts'
+import type { Client } from './cluster-client.ts'
+
+export interface Exit {
+  readonly code: 0 | 1
+  readonly reason: string
+}
+
+export class Waits {
+  readonly #cluster: SimulatedCluster
+  readonly #client: Client
+  /** by the ids of services; a later command takes the place of an earlier one */
+  readonly #watches = new Map<string, ServiceWatch>()
+  /** by the names of services */
+  readonly #exits = new Map<string, Exit>()
+
+  constructor(cluster: SimulatedCluster, client: Client) {
+    this.#cluster = cluster
+    this.#client = client
+  }
+
+  /** A command has made `service` of `before`. */
+  begin(service: Service, before: Service | undefined): void {
+    const rollbackWanted = service.updateStatus?.State === 'rollback_started'
+    const options = { isNew: !before, before: before && serviceJson(before).Spec, rollbackWanted }
+    this.#watches.set(service.id, new ServiceWatch(options))
+    this.#exits.delete(service.spec.Name ?? '')
+  }
+
+  /** undefined while the last command for the service waits */
+  exitOf(name: string): Exit | undefined {
+    return this.#exits.get(name)
+  }
+
+  /** @throws {ClusterViolation} */
+  look(view: StoreView): void {
+    for (const [id, watch] of this.#watches) {
+      const service = view.get('service', id)
+      const exit = service && this.#exitOf(watch, service, view)
+      if (exit || !service) this.#watches.delete(id)
+      if (!exit) continue
+      const { Name = '' } = service.spec
+      this.#exits.set(Name, exit)
+      this.#cluster.mark(`client: exit code ${exit.code}`)
+      this.#cluster.trace('', `the wait for ${Name} ends with exit code ${exit.code} ${exit.reason}`)
+      const lack = exit.code === 0 ? this.#client.lackOf(service) : undefined
+      if (lack) throw new ClusterViolation('exit code 0 is true', lack)
+    }
+  }
+
+  #exitOf(watch: ServiceWatch, service: Service, view: StoreView): Exit | undefined {
+    const tasks = view.tasksOfService(service.id).filter((task) => isUpToDate(view, task))
+    const nodes = view.list('node').map(
+      ({ id, spec, description, status }): NodeJson => ({
+        ID: id,
+        Spec: spec,
+        Description: description,
+        Status: { State: status.state },
+      }),
+    )
+    const reading = { service: serviceJson(service), tasks: tasks.map((task) => taskJson(task)), nodes }
+    const { stage } = watch.look(reading, this.#cluster.clock.nowMs())
+    if (stage.kind === 'failed') return { code: 1, reason: stage.reason }
+    return stage.kind === 'converged' ? { code: 0, reason: '' } : undefined
+  }
+}

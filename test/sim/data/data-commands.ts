@@ -1,0 +1,192 @@
+// The commands of swarmctl that concern data, through the production control functions. Each tells the checker what the operator has
+// accepted, and counts its outcome.
+
+import type { Node, Volume } from '../../../src/api/objects.ts'
+import { CodedError, errorCode } from '../../../src/lib/errors.ts'
+import { sleep } from '../../../src/lib/time/clock.ts'
+import { removeNode, updateNode } from '../../../src/manager/control/cluster/nodes.ts'
+import { updateService } from '../../../src/manager/control/services/services.ts'
+import { checkVolumes } from '../../../src/manager/control/volumes/volume-check.ts'
+import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts'
+import { pruneVolumes, removeVolume } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../../src/manager/control/volumes/volumes.ts'
+import { find } from '../../../src/manager/store/lookup.ts'
+import { replicas } from '../../../src/manager/tasks/service-settings.ts'
+import { volumeHolds } from '../../../src/manager/volumes/retirement.ts'
+import type { SimMachine } from '../cluster/cluster-machine.ts'
+import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import type { Operation, OperatorContext } from '../users/cluster-operator.ts'
+import type { DataChecker, Outcomes } from './data-checker.ts'
+
+/** Errors after which a command has certainly changed nothing. */
+const REFUSALS = new Set(['CONFLICT', 'NO_SUCH_OBJECT', 'FAILED_PRECONDITION', 'FEATURE_LEVEL'])
+const LEAVE_POLL_MS = 500
+const LEAVE_WAITS_MS = 30_000
+
+export class DataCommands {
+  /** the answer of the last `volume check` */
+  problems: readonly string[] = []
+  readonly checker: DataChecker
+  readonly #cluster: SimulatedCluster
+
+  constructor(cluster: SimulatedCluster, checker: DataChecker) {
+    this.#cluster = cluster
+    this.checker = checker
+  }
+
+  /** @param announce tells the checker of the command when it begins */
+  command(
+    verb: string,
+    subject: string,
+    work: (context: OperatorContext) => Promise<unknown>,
+    announce: () => Outcomes = () => ({}),
+  ): Operation {
+    const perform = async (context: OperatorContext): Promise<void> => {
+      const { done, refused } = announce()
+      try {
+        await work(context)
+      } catch (error) {
+        if (REFUSALS.has(errorCode(error) ?? '')) {
+          this.#cluster.mark(`${verb}: refused`)
+          refused?.()
+        }
+        throw error
+      }
+      this.#cluster.mark(`${verb}: done`)
+      done?.()
+    }
+    return { text: `${verb} ${subject}`, scope: { kind: 'other' }, perform }
+  }
+
+  move(volume: Volume, nodeId: string): Operation {
+    const subject = `${this.#reference(volume)} ${this.#host(nodeId)}`
+    return this.command('volume move', subject, (context) => moveVolume(context, volume.id, nodeId))
+  }
+
+  copy(volume: Volume, nodeId: string): Operation {
+    const subject = `${this.#reference(volume)} ${this.#host(nodeId)}`
+    return this.command('volume copy', subject, (context) => copyVolume(context, volume.id, nodeId))
+  }
+
+  stopMove(volume: Volume): Operation {
+    return this.command('volume move --stop', this.#reference(volume), (context) => stopMove(context, volume.id))
+  }
+
+  recover(volume: Volume, node: string): Operation {
+    return this.command(
+      'volume move --from-copy',
+      `${this.#reference(volume)} ${this.#host(node)}`,
+      (context) => recoverVolume(context, volume.id, node),
+      () => this.checker.recovering(volume),
+    )
+  }
+
+  remove(volume: Volume, isForced: boolean): Operation {
+    return this.command(
+      `volume rm${isForced ? ' --force' : ''}`,
+      this.#reference(volume),
+      (context) => removeVolume(context, volume.id, isForced),
+      () => this.checker.removing(volume, isForced),
+    )
+  }
+
+  use(volume: Volume): Operation {
+    return this.command(
+      'volume use',
+      this.#reference(volume),
+      (context) => useVolume(context, volume.id),
+      () => this.checker.choosing(volume),
+    )
+  }
+
+  scaleDown(serviceId: string): Operation {
+    return this.command('service scale down', serviceId, async (context) => {
+      const { meta, spec } = find(context.view, 'service', serviceId)
+      const Mode = { Replicated: { Replicas: replicas(spec) - 1 } }
+      const unchanged = { registryAuth: '', registryAuthFrom: '', rollback: '' }
+      await updateService(context, { service: serviceId, version: meta.version, spec: { ...spec, Mode }, ...unchanged })
+    })
+  }
+
+  prune(): Operation {
+    return this.command('volume prune', '', pruneVolumes)
+  }
+
+  check(): Operation {
+    return this.command('volume check', '', async (context) => {
+      const { rewinds } = this.#cluster
+      const { Problems } = await checkVolumes(context)
+      if (this.#cluster.leader()?.manager?.store !== context.view || rewinds !== this.#cluster.rewinds) return
+      this.problems = Problems
+      for (const problem of Problems) this.#cluster.trace('', `volume check: ${problem}`)
+      this.checker.checked(Problems)
+    })
+  }
+
+  setAvailability({ id }: Node, Availability: 'active' | 'drain'): Operation {
+    return this.command(`node update --availability ${Availability}`, this.#host(id), async (context) => {
+      const node = context.view.get('node', id)
+      if (!node) throw new CodedError('NO_SUCH_OBJECT', 'the node was removed')
+      await updateNode(context, context.observation, id, node.meta.version, { ...node.spec, Availability })
+    })
+  }
+
+  removeNode({ id }: Node, isForced: boolean): Operation {
+    return this.command(
+      `node rm${isForced ? ' --force' : ''}`,
+      this.#host(id),
+      async (context) => {
+        // Another user may have promoted the node since it was chosen.
+        const node = context.view.get('node', id)
+        if (isForced && node?.spec.Role === 'manager' && node.status.state === 'down')
+          await updateNode(context, context.observation, id, node.meta.version, { ...node.spec, Role: 'worker' })
+        await removeNode(context, id, isForced)
+      },
+      () => (isForced ? {} : this.checker.retiring(id)),
+    )
+  }
+
+  /** Follows daemon/api/cluster/swarm/retirement-routes.ts: without force, it waits while all holds pass by themselves. */
+  leave(machine: SimMachine, isForced: boolean): Operation {
+    const nodeId = machine.files?.nodeId ?? ''
+    return this.command(`swarm leave${isForced ? ' --force' : ''}`, machine.host, async ({ view, clock }) => {
+      for (let waitedMs = 0; !isForced && view.get('node', nodeId); waitedMs += LEAVE_POLL_MS) {
+        if (this.#cluster.leader()?.manager?.store !== view) throw new CodedError('NO_MANAGER', 'no manager answers')
+        const { done } = this.checker.retiring(nodeId)
+        const holds = volumeHolds(view, nodeId, clock.wallMs())
+        if (holds.length === 0) {
+          done?.()
+          break
+        }
+        if (waitedMs > LEAVE_WAITS_MS || holds.some(({ Passes }) => !Passes))
+          throw new CodedError('CONFLICT', `data would stay behind: ${holds[0]?.State}`)
+        await sleep(clock, LEAVE_POLL_MS)
+      }
+      if (machine.files?.nodeId === nodeId) await this.#occupy(machine, () => machine.leave())
+    })
+  }
+
+  upgrade(machine: SimMachine): Operation {
+    return this.command('upgrade', machine.host, async () => {
+      if (machine.up) await this.#occupy(machine, () => machine.stop())
+      machine.volumes.isOld = false
+      machine.start()
+    })
+  }
+
+  /** No fault strikes the machine meanwhile. */
+  async #occupy(machine: SimMachine, work: () => Promise<void>): Promise<void> {
+    if (!machine.up || machine.busy || machine.isStalled) throw new CodedError('NO_MANAGER', 'swarmd does not answer')
+    machine.busy = true
+    await work()
+    machine.busy = false
+  }
+
+  #host(nodeId: string): string {
+    return this.#cluster.machineOf(nodeId)?.host ?? nodeId
+  }
+
+  #reference({ nodeId, spec }: Volume): string {
+    return `${this.#host(nodeId)}/${spec.Name}`
+  }
+}

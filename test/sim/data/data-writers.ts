@@ -1,0 +1,37 @@
+// Rule 4: two containers write to one volume at once only if the user has asked for that.
+
+import type { Task } from '../../../src/api/objects.ts'
+import { ClusterViolation } from '../world/cluster-violation.ts'
+import type { Start } from './data-claims.ts'
+import type { TaskTimes } from './data-task-times.ts'
+
+export const WRITERS_LABEL = 'io.swarmctl.writers'
+
+/**
+ * Call this before the container counts as running.
+ * @returns whether it shares the volume with another writer
+ * @throws {ClusterViolation}
+ */
+export function checkWriters(start: Start, times: TaskTimes): boolean {
+  const { machine, task, mount } = start
+  const others = machine.volumes.writersOf(mount.name)
+  const rival = others.find((other) => !mayOverlap(start, other, times))
+  if (!rival) return others.length > 0
+  throw new ClusterViolation(
+    'one writer at a time',
+    `${nameOf(task)} starts while ${nameOf(rival)} writes to ${mount.name} on ${machine.host}`,
+  )
+}
+
+function mayOverlap({ task, mount, assignment, view }: Start, other: Task, times: TaskTimes): boolean {
+  if (times.retiredMs(other) < assignment.atMs) return false
+  if (other.serviceId !== task.serviceId || other.slot !== task.slot) return true
+  const service = view.get('service', task.serviceId)
+  const configs = [service?.spec, service?.previousSpec].flatMap((spec) => [spec?.UpdateConfig, spec?.RollbackConfig])
+  const isStartFirst = !service || configs.some((config) => config?.Order === 'start-first')
+  return isStartFirst && mount.labels[WRITERS_LABEL] !== '1'
+}
+
+function nameOf({ serviceName, slot, id }: Task): string {
+  return `${serviceName}.${slot} (${id})`
+}

@@ -1,0 +1,111 @@
+// Simulates a machine's data plane on virtual time, for the simulator and for tests. The data plane outlives the worker, needs time for
+// changes, and can be unreachable.
+
+import type { DataPlaneReport } from '../../../src/api/data-plane.ts'
+import type { ProbeAnswer } from '../../../src/api/network-check.ts'
+import { completeRanges, DEFAULT_NODE_RANGES } from '../../../src/api/node-ranges.ts'
+import { untilAborted } from '../../../src/lib/async/scope.ts'
+import { CodedError } from '../../../src/lib/errors.ts'
+import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
+import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../../src/overlay/control/client.ts'
+import { type DesiredChange, type DesiredState, DesiredStore } from '../../../src/overlay/records/desired-state.ts'
+
+const APPLY_MS = 5
+const POLL_MS = 50
+
+export const QUIET_REPORT: DataPlaneReport = {
+  port: 4789,
+  mtu: 1500,
+  encryptionKeys: [],
+  encryptionProblem: '',
+  routes: [],
+  nodeSubnet: DEFAULT_NODE_RANGES.subnet,
+  ipv6Prefix: DEFAULT_NODE_RANGES.ipv6Prefix,
+  takesSparsePeers: true,
+  problems: [],
+}
+
+export class SimulatedDataPlane implements DataPlane {
+  readonly #clock: Clock
+  readonly #kernel = new DesiredStore()
+  readonly #listeners = new Set<(report: DataPlaneReport) => void>()
+  #report = QUIET_REPORT
+  #queue: Promise<void> = Promise.resolve()
+  #up = true
+  /** all applied changes */
+  readonly changes: DesiredChange[] = []
+  /** how long a task's connections remain active after its withdrawal; by default, a task has no connections */
+  busyMs: (taskId: string) => number = () => 0
+
+  constructor(options: { readonly clock: Clock }) {
+    this.#clock = options.clock
+  }
+
+  /** The state in the simulated kernel. This is a live view, which later calls change. */
+  get state(): DesiredState {
+    return this.#kernel.state
+  }
+
+  goDown(): void {
+    this.#up = false
+  }
+
+  goUp(): void {
+    this.#up = true
+  }
+
+  /** Changes some fields of the node's report, and tells all listeners. */
+  say(report: Partial<DataPlaneReport>): void {
+    this.#report = { ...this.#report, ...report }
+    for (const listener of this.#listeners) listener(this.#report)
+  }
+
+  apply(change: DesiredChange): Promise<void> {
+    const before = this.#queue
+    const mine = (async (): Promise<void> => {
+      await before
+      while (!this.#up) await sleep(this.#clock, POLL_MS)
+      await sleep(this.#clock, APPLY_MS)
+      if (!change.complete && change.revision <= this.#kernel.state.revision)
+        throw new CodedError('DATA_PLANE_ORDER', `revision ${change.revision} is not higher than the last one`)
+      this.#kernel.apply(change)
+      this.changes.push(change)
+      const { subnet, ipv6Prefix } = completeRanges(change.self?.ranges)
+      if (subnet !== this.#report.nodeSubnet || ipv6Prefix !== this.#report.ipv6Prefix)
+        this.say({ nodeSubnet: subnet, ipv6Prefix })
+    })()
+    this.#queue = mine.catch(() => {})
+    return mine
+  }
+
+  async facts(): Promise<DataPlaneFacts> {
+    return {
+      driver: 'swarmctl',
+      dnsAddress: '169.254.77.53',
+      egressSubnet: '100.96.0.0/16',
+      egressGateway: '100.96.0.1',
+    }
+  }
+
+  async report(): Promise<DataPlaneReport> {
+    return this.#report
+  }
+
+  async watch(listener: (report: DataPlaneReport) => void, signal: AbortSignal): Promise<void> {
+    listener(this.#report)
+    this.#listeners.add(listener)
+    await untilAborted(signal)
+    this.#listeners.delete(listener)
+  }
+
+  async probe(): Promise<ProbeAnswer> {
+    return { results: [] }
+  }
+
+  async rotateKeys(): Promise<void> {}
+
+  async drained({ taskId, quietMs, maxMs }: DrainOptions, signal: AbortSignal): Promise<void> {
+    const busyMs = this.busyMs(taskId)
+    if (busyMs > 0) await sleep(this.#clock, Math.min(busyMs + quietMs, maxMs), signal)
+  }
+}

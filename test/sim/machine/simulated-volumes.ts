@@ -1,0 +1,347 @@
+// The volumes of a simulated machine. The data of a volume is the list of all writes to it. A container writes to all its writable volumes
+// when it starts, while it runs, when it ends, and whenever one of them has been read without a pause, so that such a read is always outdated.
+
+import { dataMounts } from '../../../src/api/data-mounts.ts'
+import type { Task } from '../../../src/api/objects.ts'
+import type { Labels } from '../../../src/api/spec.ts'
+import type { Command, Inventory } from '../../../src/api/volumes/commands.ts'
+import { KEPT_LABEL } from '../../../src/api/volumes/labels.ts'
+import {
+  captured,
+  changed,
+  chosen,
+  confirmed,
+  covers,
+  firstLineage,
+  granted,
+  isSetBack,
+  type Lineage,
+  reusableGenerations,
+} from '../../../src/api/volumes/lineage.ts'
+import { type RequiredVolume, stampsMatch } from '../../../src/api/volumes/record.ts'
+import { CodedError } from '../../../src/lib/errors.ts'
+import type { Random } from '../../../src/lib/random.ts'
+import { type Clock, formatTime, sleep } from '../../../src/lib/time/clock.ts'
+import {
+  lineageAfter,
+  type NodeVolumes,
+  type Receiver,
+  type Sender,
+  volumeGone,
+} from '../../../src/worker/volumes/node-volumes.ts'
+import { PauseReaders } from '../../../src/worker/volumes/pause-readers.ts'
+import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
+
+export interface Write {
+  /** the same in all volumes that the container wrote to at that moment */
+  readonly id: string
+  /** the name under which the container had the volume */
+  readonly name: string
+  readonly wallMs: number
+}
+
+/** A volume, a kept volume or a whole copy. Checkers recognise it by its list of writes, which stays the same object when it is renamed. */
+export interface Disk {
+  readonly kind: 'volume' | 'kept' | 'copy'
+  /** for a copy: the id under which the node has it */
+  readonly name: string
+  readonly writes: readonly Write[]
+  /** a copy that an old swarmd has made, which cannot say what it is */
+  readonly isMute?: boolean
+}
+
+interface Stored {
+  readonly stamp: string
+  readonly labels: Labels
+  readonly writes: Write[]
+  lineage?: Lineage | undefined
+  /** the number of writes at the lineage's `stillAt`, which stands for the times of the files */
+  stillWrites?: number
+}
+
+interface Copy {
+  readonly writes: Write[]
+  readonly takenAt: string
+  readonly lineage: Lineage | undefined
+}
+
+const TRANSFER_MS = 1_500
+
+export class SimulatedVolumes implements NodeVolumes {
+  readonly volumes = new Map<string, Stored>()
+  readonly running = new Map<string, Task>()
+  isDiskFull = false
+  /** The machine's swarmd has not been upgraded: it has feature level 5. */
+  isOld = false
+  /** names of the volumes whose last changes take longer to send than any pause */
+  readonly tooLarge = new Set<string>()
+  /** called when a container with volumes starts, before its first write */
+  onStart: (task: Task) => void = () => {}
+  readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
+  /** by name of a held volume: the lineage of its copy */
+  readonly #captured = new Map<string, Lineage | undefined>()
+  readonly #holds = new Set<readonly string[]>()
+  /** by name of a held volume, if its containers go on before all is sent */
+  readonly #readers = new Map<string, PauseReaders>()
+  readonly #engine: SimulatedEngine
+  readonly #clock: Clock
+  readonly #random: Random
+
+  constructor(engine: SimulatedEngine, clock: Clock, random: Random) {
+    this.#engine = engine
+    this.#clock = clock
+    this.#random = random
+    engine.onState = (task, state) => {
+      for (const { name, labels } of state === 'exited' ? [] : dataMounts(task)) {
+        if (!this.volumes.has(name)) this.volumes.set(name, { stamp: random.id(), labels, writes: [] })
+      }
+      if (state === 'created' || dataMounts(task).length === 0) return
+      if (state === 'running') {
+        this.onStart(task)
+        this.running.set(task.id, task)
+      } else this.running.delete(task.id)
+      this.#write(task)
+    }
+  }
+
+  writersOf(name: string): readonly Task[] {
+    return [...this.running.values()].filter((task) => writtenBy(task).includes(name))
+  }
+
+  disks(): readonly Disk[] {
+    const found: Disk[] = []
+    for (const [name, { labels, writes }] of this.volumes)
+      found.push({ kind: labels[KEPT_LABEL] === undefined ? 'volume' : 'kept', name, writes })
+    for (const [name, all] of this.#copies)
+      for (const [key, { writes, lineage }] of all)
+        if (key !== 'incoming') found.push({ kind: 'copy', name, writes, isMute: !lineage })
+    return found
+  }
+
+  /** Each running container that is not paused writes once. */
+  work(): void {
+    const held = [...this.#holds].flat()
+    for (const task of this.running.values())
+      if (!writtenBy(task).some((name) => held.includes(name))) this.#write(task)
+  }
+
+  /** The machine gets a new disk. */
+  erase(): void {
+    this.volumes.clear()
+    this.#copies.clear()
+  }
+
+  async problem(): Promise<string> {
+    return ''
+  }
+
+  async has({ name, stamp, reached }: RequiredVolume): Promise<boolean> {
+    const [found, lineage] = [this.volumes.get(name), this.#update(name)]
+    return (
+      found !== undefined && stampsMatch(found.stamp, stamp) && !(lineage && reached && isSetBack(lineage, reached))
+    )
+  }
+
+  async beginWriting(task: Task): Promise<void> {
+    for (const name of writtenBy(task)) this.#update(name, (lineage) => granted(lineage, task, this.#now()))
+  }
+
+  async list({ history = '' }: Command<'list'>): Promise<Inventory> {
+    if (!this.#engine.up) throw engineDown()
+    const volumes = [...this.volumes].map(([name, { stamp, labels, writes }]) => {
+      const lineage = this.#update(name, (own) =>
+        this.writersOf(name).length > 0 ? confirmed(own, history, this.#now()) : own,
+      )
+      const isEmpty = writes.length === 0
+      return { name, stamp, labels, storage: 'plain' as const, isEmpty, sizeBytes: Number(!isEmpty), lineage }
+    })
+    const copies = [...this.#copies.keys()].map((id) => {
+      const whole = this.#whole(id)
+      const details = [...whole.values()].map(({ takenAt, lineage }) => ({ takenAt, lineage }))
+      return { id, generations: [...whole.keys()], ...(!this.isOld && { details }) }
+    })
+    await sleep(this.#clock, this.#random.float() * 200)
+    return { volumes, copies, problem: '', rsync: '3.2.7', hasReflinks: false, freeBytes: 1 }
+  }
+
+  async hook({ name }: Command<'hook'>): Promise<void> {
+    for (const task of this.writersOf(name)) this.#write(task)
+  }
+
+  async hold(
+    { volumes, maxPauseMs, holders = [], history = '' }: Command<'hold'>,
+    whileHeld: () => Promise<unknown>,
+  ): Promise<number> {
+    const names = volumes.map(({ name }) => name)
+    if (maxPauseMs === 0) for (const name of names) this.#requireUnwritten(name)
+    for (const name of names) this.#capture(name, { name, holders, history, stillAt: this.#now() })
+    if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0)) {
+      await sleep(this.#clock, maxPauseMs)
+      throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
+    }
+    const lengths = (): string => names.map((name) => this.volumes.get(name)?.writes.length).join()
+    const before = lengths()
+    this.#holds.add(names)
+    const readers = maxPauseMs > 0 && !this.isOld ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+    for (const name of names) if (readers) this.#readers.set(name, readers)
+    try {
+      const released = whileHeld()
+      await Promise.race([released, ...(readers ? [readers.finished] : [])]).finally(() => this.#holds.delete(names))
+      if (lengths() !== before)
+        throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
+      if (readers) this.work()
+      await released
+    } finally {
+      for (const name of names) if (this.#readers.get(name) === readers) this.#readers.delete(name)
+    }
+    return 1
+  }
+
+  async send({ volume }: Command<'send'>, { bytes, onChanges }: Receiver, signal: AbortSignal): Promise<void> {
+    const lineage = [...this.#holds].flat().includes(volume.name) ? this.#captured.get(volume.name) : undefined
+    const onRead = this.#readers.get(volume.name)?.begin(volume.id)
+    onChanges({ paths: undefined, untilMs: this.#clock.wallMs(), lineage })
+    await sleep(this.#clock, this.#random.float() * TRANSFER_MS, signal)
+    if (!(await this.has(volume))) throw volumeGone(volume.name)
+    signal.throwIfAborted()
+    const read = JSON.stringify(this.volumes.get(volume.name)?.writes)
+    if (![...this.#holds].flat().includes(volume.name))
+      for (const task of this.writersOf(volume.name)) this.#write(task)
+    if (onRead) {
+      onRead()
+      await sleep(this.#clock, (this.#random.float() * TRANSFER_MS) / 2, signal)
+      signal.throwIfAborted()
+    }
+    bytes.write(read)
+  }
+
+  async receive({ volume, keep }: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+    const copies = this.#copies.get(volume.id) ?? new Map<number | 'incoming', Copy>()
+    const lineages = new Map([...this.#whole(volume.id)].map(([generation, { lineage }]) => [generation, lineage]))
+    const reusable = this.isOld ? [...lineages.keys()].filter((key) => key < keep) : reusableGenerations(lineages, keep)
+    for (const generation of reusable) copies.delete(generation)
+    const torn = { writes: [{ id: 'torn', name: volume.name, wallMs: 0 }], takenAt: '', lineage: undefined }
+    this.#copies.set(volume.id, copies.set('incoming', torn))
+    const { untilMs, lineage } = await sender.changesSince(0)
+    let text = ''
+    for await (const chunk of sender.bytes.iterator({ destroyOnReturn: false })) text += String(chunk)
+    signal.throwIfAborted()
+    if (this.isDiskFull) throw new CodedError('VOLUME_DISK_FULL', 'not enough disk space')
+    copies.set('incoming', {
+      writes: JSON.parse(text) as Write[],
+      takenAt: formatTime(untilMs),
+      lineage: this.isOld ? undefined : lineage,
+    })
+  }
+
+  async seal({ id, generation }: Command<'seal'>): Promise<void> {
+    if (this.#whole(id).has(generation)) throw new CodedError('VOLUME_FAILED', 'the directory exists')
+    this.#copies.get(id)?.set(generation, this.#take(id, 'incoming'))
+  }
+
+  async install(command: Command<'install'>): Promise<Lineage | undefined> {
+    const {
+      volume: { id, name, stamp },
+      generation,
+      labels,
+      keepAs,
+    } = command
+    this.#requireUnwritten(name)
+    if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
+    const copy = this.#take(id, generation)
+    const lineage = this.isOld ? undefined : lineageAfter(command, copy.lineage, this.#now())
+    this.#vacate(name, keepAs)
+    this.volumes.set(name, { stamp, labels, writes: copy.writes, lineage, stillWrites: copy.writes.length })
+    await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
+    return lineage
+  }
+
+  async choose({ volume, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
+    if (this.isOld) throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order')
+    if (!(await this.has(volume))) throw volumeGone(volume.name)
+    const [stored, branch] = [this.volumes.get(volume.name)!, this.#random.id()]
+    const stamp = volume.name === name ? stored.stamp : branch
+    const lineage = {
+      ...chosen(this.#update(volume.name)!, { branch, stamp, replaces, history, stillAt: this.#now() }),
+      name,
+    }
+    const { [KEPT_LABEL]: _, ...labels } = stored.labels
+    if (volume.name !== name) this.#vacate(name, keepAs)
+    this.volumes.delete(volume.name)
+    this.volumes.set(name, { stamp, labels, writes: stored.writes, lineage, stillWrites: stored.writes.length })
+  }
+
+  async rename({ volume, keepAs }: Command<'rename'>): Promise<void> {
+    if (await this.has(volume)) this.#vacate(volume.name, keepAs)
+  }
+
+  async remove({ name }: Command<'remove'>): Promise<void> {
+    this.#requireUnwritten(name)
+    if ([...this.running.values()].flatMap(dataMounts).some((mount) => mount.name === name))
+      throw new CodedError('CONFLICT', `a container reads ${name}`)
+    this.volumes.delete(name)
+  }
+
+  async drop({ id, coveredBy }: Command<'drop'>): Promise<void> {
+    for (const [generation, { lineage }] of this.#whole(id))
+      if (covers(coveredBy, lineage)) this.#copies.get(id)?.delete(generation)
+    if (this.#whole(id).size === 0) this.#copies.delete(id)
+  }
+
+  #whole(id: string): ReadonlyMap<number, Copy> {
+    return new Map(
+      [...(this.#copies.get(id) ?? [])].flatMap(([key, copy]) => (key === 'incoming' ? [] : [[key, copy] as const])),
+    )
+  }
+
+  #take(id: string, key: number | 'incoming'): Copy {
+    const copy = this.#copies.get(id)?.get(key)
+    if (!copy) throw new CodedError('COPY_MISSING', 'the copy is no longer on the disk')
+    this.#copies.get(id)?.delete(key)
+    return copy
+  }
+
+  /** Changes a volume's lineage, and returns it. */
+  #update(name: string, change: (lineage: Lineage) => Lineage = (lineage) => lineage): Lineage | undefined {
+    const stored = this.isOld ? undefined : this.volumes.get(name)
+    if (stored) stored.lineage = change(stored.lineage ?? firstLineage(stored.labels[KEPT_LABEL] ?? name, stored.stamp))
+    return stored?.lineage
+  }
+
+  #capture(name: string, given: Parameters<typeof captured>[1]): void {
+    const [stored, lineage] = [this.volumes.get(name), this.#update(name)]
+    const both = lineage && captured(lineage, given, this.writersOf(name).length > 0)
+    this.#captured.set(name, both?.copy)
+    if (stored && both) Object.assign(stored, { lineage: both.own, stillWrites: stored.writes.length })
+  }
+
+  #vacate(name: string, keepAs: string): void {
+    this.#requireUnwritten(name)
+    const old = this.volumes.get(name)
+    if (!old) return
+    const isChanged = old.stillWrites !== undefined && old.stillWrites !== old.writes.length
+    const [settled, stamp] = [this.#update(name, (own) => (isChanged ? changed(own) : own)), this.#random.id()]
+    this.volumes.delete(name)
+    let free = keepAs
+    for (let number = 2; this.volumes.has(free); number++) free = `${keepAs}-${number}`
+    this.volumes.set(free, { ...old, stamp, labels: { [KEPT_LABEL]: name }, lineage: settled && { ...settled, stamp } })
+  }
+
+  #now(): string {
+    return formatTime(this.#clock.wallMs())
+  }
+
+  #requireUnwritten(name: string): void {
+    if (!this.#engine.up) throw engineDown()
+    if (this.writersOf(name).length > 0) throw new CodedError('CONFLICT', `a container writes to ${name}`)
+  }
+
+  #write(task: Task): void {
+    const write = { id: this.#random.id(), wallMs: this.#clock.wallMs() }
+    for (const name of writtenBy(task)) this.volumes.get(name)?.writes.push({ ...write, name })
+  }
+}
+
+function writtenBy(task: Task): readonly string[] {
+  return dataMounts(task).flatMap(({ name, writes }) => (writes ? [name] : []))
+}

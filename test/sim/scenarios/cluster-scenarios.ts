@@ -1,0 +1,58 @@
+// Scenarios: one command at a time on a service that has settled, and time for all its consequences. Random users are too hasty for that.
+// A scenario only sets the stage; the watches of the client check it, as they check everything else.
+
+import type { SeededRandom } from '../../../src/lib/random.ts'
+import type { Program } from '../cluster/cluster-programs.ts'
+import { MACHINE_SCENARIOS } from './scenario-machines.ts'
+import { RELEASE_SCENARIOS } from './scenario-releases.ts'
+import { SERVICE_SCENARIOS } from './scenario-services.ts'
+import { Stage, type StageOptions } from './scenario-stage.ts'
+
+const WITHOUT_RELEASES = { ...SERVICE_SCENARIOS, ...MACHINE_SCENARIOS }
+const SCENARIOS = { ...WITHOUT_RELEASES, ...RELEASE_SCENARIOS }
+
+export interface Settings {
+  /** a sound one */
+  readonly program: Program
+  readonly replicas: number
+  readonly order: 'stop-first' | 'start-first'
+  readonly parallelism: number
+  readonly failureAction: 'pause' | 'rollback'
+  readonly hasHealthCheck: boolean
+  readonly migration: 'job' | 'one-shot' | 'pre_start'
+  /** the machine that breaks; the leader if there is no such machine */
+  readonly victim: 'leader' | 'follower' | 'worker'
+}
+
+export interface Scenario extends Settings {
+  /** undefined: none is played */
+  readonly name: keyof typeof SCENARIOS | undefined
+}
+
+/** Plays the seed's scenario, and leaves the cluster as it was. @throws {ClusterViolation} */
+export async function playScenario(options: StageOptions & { readonly random: SeededRandom }): Promise<void> {
+  const { cluster, random, pipelines } = options
+  const { name, ...settings } = { ...drawScenario(random, pipelines !== undefined), ...cluster.profile.scenario }
+  if (!name) return
+  cluster.trace('', `scenario: ${name} ${JSON.stringify(settings)}`)
+  const stage = new Stage(options, settings)
+  await SCENARIOS[name](stage)
+  await stage.clear()
+  cluster.mark(`scenario: ${name}`)
+}
+
+function drawScenario(random: SeededRandom, hasReleases: boolean): Scenario {
+  const pick = <const T>(items: readonly T[]): T => items[random.below(items.length)]!
+  const names = Object.keys(hasReleases ? RELEASE_SCENARIOS : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
+  return {
+    name: random.float() < (hasReleases ? 0.25 : 0.5) ? pick(names) : undefined,
+    program: pick(['good', 'late', 'late', 'big', 'stubborn']),
+    replicas: 1 + random.below(6),
+    order: pick(['stop-first', 'start-first']),
+    parallelism: pick([0, 1, 1, 1, 2]),
+    failureAction: pick(['pause', 'rollback']),
+    hasHealthCheck: random.float() < 0.4,
+    migration: pick(['job', 'one-shot', 'pre_start']),
+    victim: pick(['leader', 'follower', 'worker']),
+  }
+}

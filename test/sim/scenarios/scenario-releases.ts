@@ -1,0 +1,123 @@
+// Scenarios with a stack, most of them with a long migration in one of its three forms.
+
+import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
+import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
+import type { ServiceSpec } from '../../../src/api/spec.ts'
+import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import type { Run } from '../checks/cluster-client.ts'
+import { STACK } from '../checks/cluster-release-watch.ts'
+import { completes, type Program } from '../cluster/cluster-programs.ts'
+import { migrationSpec } from '../users/cluster-releases.ts'
+import { ClusterViolation } from '../world/cluster-violation.ts'
+import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
+
+export const RELEASE_SCENARIOS = {
+  async 'automatic rollback during a migration'(stage: Stage): Promise<void> {
+    await deploy(stage, [member(stage, 'web', 'good'), member(stage, 'side', 'good')])
+    await expectLive(stage)
+    await deploy(stage, [...migrated(stage, 'lengthy'), member(stage, 'side', 'broken')])
+    await stage.cluster.advance(35_000)
+    await expectLive(stage)
+  },
+
+  async 'drain during a migration'(stage: Stage): Promise<void> {
+    const { task } = await beginMigration(stage)
+    await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'drain' })
+    await expectLive(stage)
+  },
+
+  /** The pipeline tries again while nobody knows how the migration fares. */
+  async 'lost node during a migration'(stage: Stage): Promise<void> {
+    const { machine, task } = await beginMigration(stage)
+    await stage.cutOff(machine, async () => {
+      const isDown = (): boolean => stage.view.get('node', task.nodeId)?.status.state === 'down'
+      await stage.cluster.until(isDown, TIMEOUT_MS, 'the node counts as down')
+      await stage.cluster.advance(2_000)
+      await deploy(stage, migrated(stage, 'once'))
+      await stage.cluster.advance(15_000)
+    })
+  },
+
+  /** Only the engine knows the exit code. */
+  async 'stopped engine during a migration'(stage: Stage): Promise<void> {
+    const { machine } = await beginMigration(stage)
+    await stage.withFault(machine, 'the engine stops, its containers go on', async () => {
+      machine.engine.goDown({ liveRestore: true })
+      await stage.cluster.advance(50_000)
+      machine.engine.goUp()
+    })
+    await expectLive(stage)
+  },
+
+  async 'rollback after a migration'(stage: Stage): Promise<void> {
+    for (let version = 1; version <= 2; version++) {
+      await deploy(stage, migrated(stage, 'once'))
+      await expectLive(stage)
+    }
+    await stage.ask(stage.pipelines.rollback())
+    await expectLive(stage)
+  },
+
+  /** Another service is down, so the stack is in no good state when it gets its hotfix. */
+  async 'automatic rollback after a hotfix'(stage: Stage): Promise<void> {
+    const [web, side] = [`${STACK}_web`, member(stage, 'side', 'needy')]
+    const needy = {
+      ...side,
+      TaskTemplate: { ContainerSpec: { ...side.TaskTemplate?.ContainerSpec, Env: ['NEEDS=db'] } },
+    }
+    await stage.establish(stage.spec('db', 'good', 1))
+    await deploy(stage, [member(stage, 'web', 'good'), needy, member(stage, 'worker', 'good')])
+    await expectLive(stage)
+    await stage.scale('db', 0)
+    await stage.cluster.advance(15_000)
+    await stage.updateTo(web, 'good')
+    await stage.succeeds(web)
+    const images = (): string =>
+      [...new Set(stage.client.answering(web).map(({ task }) => task.spec.ContainerSpec?.Image))].join()
+    const hotfix = images()
+    await deploy(stage, [member(stage, 'worker', 'broken')])
+    await stage.cluster.advance(30_000)
+    if (images() !== hotfix)
+      throw new ClusterViolation(
+        'an automatic rollback undoes only its release',
+        `${web} runs ${images()}, not ${hotfix}`,
+      )
+  },
+}
+
+function member(stage: Stage, name: string, program: Program): ServiceSpec {
+  return { ...stage.spec(`${STACK}_${name}`, program, 2), Labels: { [STACK_LABEL]: STACK } }
+}
+
+/** A new version of `web`, with its migration. Both avoid the leader, whose cable no scenario cuts. */
+function migrated(stage: Stage, program: Program): readonly ServiceSpec[] {
+  const Placement = { Constraints: [`node.hostname!=${stage.cluster.leader()?.host}`] }
+  const placed = (spec: ServiceSpec): ServiceSpec => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } })
+  const web = placed(member(stage, 'web', 'good'))
+  const { migration: form } = stage.settings
+  const image = stage.image(program)
+  if (form === 'pre_start')
+    return [{ ...web, Labels: { ...web.Labels, [PRE_START_LABEL]: JSON.stringify([{ image }]) } }]
+  const Name = `${STACK}_migrate`
+  return [
+    { Name, Labels: { [STACK_LABEL]: STACK }, ...placed(migrationSpec(form, image)) },
+    { ...web, Labels: { ...web.Labels, [DEPENDS_ON_LABEL]: `${Name}:completed` } },
+  ]
+}
+
+function deploy(stage: Stage, specs: readonly ServiceSpec[]): Promise<void> {
+  return stage.ask(stage.pipelines.deployment(specs, { RollbackOnFailure: true }))
+}
+
+async function beginMigration(stage: Stage): Promise<Run> {
+  await deploy(stage, migrated(stage, 'lengthy'))
+  const find = (): Run | undefined => stage.client.running().find(({ task }) => completes(task.spec))
+  await stage.cluster.until(() => find() !== undefined, TIMEOUT_MS, 'the migration starts')
+  await stage.cluster.advance(1_000)
+  return find()!
+}
+
+function expectLive(stage: Stage): Promise<void> {
+  const isLive = (): boolean => stage.view.releasesOf(STACK).at(-1)?.state === 'live'
+  return stage.expect('a good change succeeds', 'the release is live', TIMEOUT_MS, isLive)
+}

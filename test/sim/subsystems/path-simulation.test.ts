@@ -1,0 +1,84 @@
+// Runs the simulator of paths, and its data planes in clusters of several sizes.
+
+import t from 'tap'
+import { SeededRandom } from '../../../src/lib/random.ts'
+import { quickOrFull } from '../../support/soak.ts'
+import { simulatePaths } from './path-simulation.ts'
+import { SimulatedPaths } from './simulated-paths.ts'
+
+const SEEDS = quickOrFull([1, 2], [1, 2, 3, 4, 5, 6, 7, 8, 9, 1])
+
+/** Nodes 1 and 2 have a task of each service. */
+async function settled(nodes: number): Promise<SimulatedPaths> {
+  const paths = new SimulatedPaths({ nodes, placement: [1, 2], random: new SeededRandom(1) })
+  await paths.clock.advance(4_000)
+  return paths
+}
+
+/** The most datagrams that one node sends. */
+async function mostSent({ nodes, clock }: SimulatedPaths, durationMs: number): Promise<number> {
+  for (const node of nodes) node.sent = 0
+  await clock.advance(durationMs)
+  return Math.max(...nodes.map(({ sent }) => sent))
+}
+
+t.test('without a leader, what is dead is bypassed within 10 s, and nothing else; a seed repeats', async (t) => {
+  const digests: string[] = []
+  for (const seed of SEEDS) {
+    const { failure, digest, bypassed } = await simulatePaths({ seed })
+    t.equal(failure?.message, undefined, `node build/test/sim/main.js paths:${seed}`)
+    t.ok(bypassed > 0)
+    digests.push(digest)
+  }
+  t.equal(new Set(digests).size, new Set(SEEDS).size)
+})
+
+for (const size of quickOrFull([40, 120], [40, 120, 1_000])) {
+  t.test(`each of ${size} nodes sends a bounded number of datagrams, and yet avoids a dead one in time`, async (t) => {
+    const paths = await settled(size)
+    const [dying, ...others] = paths.nodes
+    t.ok((await mostSent(paths, 4_000)) <= 2 * (10 + 2), 'two rounds to ten peers, two of them over WireGuard too')
+    paths.powerOff(dying!)
+    const sent = await mostSent(paths, 10_000)
+    t.ok(sent <= 320, `${sent} datagrams`)
+    t.same(
+      new Set(others.flatMap((node) => paths.chosen(node, 'plain').map(({ nodeNumber }) => nodeNumber))),
+      new Set([2]),
+    )
+  })
+}
+
+t.test(
+  'a broken path is reported only when it has lasted, with the size that passes, and ends with its cause',
+  async (t) => {
+    const paths = await settled(3)
+    const [one, two, three] = paths.nodes
+    paths.obstacles.add({ from: two!, to: one!, mtu: 1337 }).add({ from: one!, to: three!, mtu: 0 })
+    await paths.clock.advance(15_000)
+    t.same(one!.watch!.report, [])
+    await paths.clock.advance(30_000)
+    const report = [
+      { nodeId: 'node2', encrypted: false, mtu: 1337 },
+      { nodeId: 'node2', encrypted: true, mtu: 1337 },
+      { nodeId: 'node3', encrypted: false, mtu: 0 },
+    ]
+    t.same(one!.watch!.report, report)
+    paths.stop(one!)
+    paths.start(one!)
+    t.same(one!.watch!.report, report, 'also after a restart')
+    paths.obstacles.clear()
+    await paths.clock.advance(4_000)
+    t.same(one!.watch!.report, [])
+  },
+)
+
+t.test('a slow path that loses a twentieth of its packets is used', async (t) => {
+  const paths = await settled(2)
+  Object.assign(paths, { lossRate: 0.05, latencyMs: 700 })
+  const counts = new Set<number>()
+  for (let left = 600; left > 0; left--) {
+    await paths.clock.advance(500)
+    counts.add(paths.chosen(paths.nodes[0]!, 'plain').length)
+  }
+  t.same([...counts], [2])
+})
