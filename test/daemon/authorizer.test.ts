@@ -363,13 +363,13 @@ async function echoes({ socket }: { socket: Socket }): Promise<boolean> {
   return String(await once(socket, 'data')) === 'a'
 }
 
-/** Its timers never fire, so that only the change itself can end a stream. */
+/** No delay passes, so that only the change itself can end a stream. On a busy machine, a list yields with a timer of 0 ms. */
 function stoppedClock(): Clock {
   const clock = new SystemClock()
   return Object.assign(Object.create(clock), {
     nowMs: () => clock.nowMs(),
     wallMs: () => clock.wallMs(),
-    setTimer: () => ({ cancel: () => {} }),
+    setTimer: (ms: number, run: () => void) => (ms === 0 ? clock.setTimer(0, run) : { cancel: () => {} }),
   })
 }
 
@@ -448,6 +448,7 @@ t.test('case 31: a manager that is cut off serves admins, and no restricted user
   // Only the authorizer's waits pass, and only after the cut. On a busy machine, any other short timer would end a healthy request.
   const fast: Clock = Object.assign(stoppedClock(), {
     setTimer: (ms: number, run: () => void) => {
+      if (ms === 0) return real.setTimer(0, run)
       let timer: Timer | undefined
       const start = (): void => {
         timer = real.setTimer(ms / 100, run)
