@@ -12,7 +12,7 @@ export interface AuditRecord {
   readonly Time: string
   /** see `userName` */
   readonly User: string
-  /** the user whose rights an admin tried */
+  /** the user whom an admin impersonated */
   readonly As?: string | undefined
   /** the client's address, or the path of the socket */
   readonly From: string
@@ -23,7 +23,7 @@ export interface AuditRecord {
   readonly Request: string
   /** the program of an exec, without its arguments */
   readonly Program?: string | undefined
-  /** The leader has made the change as a step of this release, which the request had stored. */
+  /** Set if the leader made the change as a step of a release. The original request only stored that release. */
   readonly Release?: { readonly Number: number; readonly Cause: ReleaseCause } | undefined
   readonly Objects: readonly AuditedObject[]
   /** number of objects that did not fit into the record */
@@ -31,7 +31,7 @@ export interface AuditRecord {
   readonly Outcome: (typeof OUTCOMES)[number]
   /** The rule that refused the request, or the code of its error. The error's text may quote a secret, so it is never kept. */
   readonly Reason?: string | undefined
-  /** The record stands for this many repetitions of an earlier one, the last of them at `Time`. */
+  /** Set if this record summarizes repetitions of an earlier record: their number. `Time` is that of the last repetition. */
   readonly Count?: number | undefined
 }
 
@@ -41,7 +41,7 @@ export interface AuditedObject {
   readonly Name?: string | undefined
   readonly Stack?: string | undefined
   readonly Change?: 'create' | 'update' | 'remove' | undefined
-  /** instead of `Change`: what a new release is going to do with a service */
+  /** set instead of `Change`: what a new release is going to do with a service */
   readonly Planned?: AuditedObject['Change']
   /** paths of the changed fields */
   readonly Fields?: readonly string[] | undefined
@@ -59,10 +59,10 @@ export interface AuditLine extends AuditRecord {
   readonly Index?: number | undefined
 }
 
-/** A record as the store keeps it. One text is cheaper to decode, hash and keep in memory than a tree, and every write has one. */
+/** A record as the store keeps it. Every write creates a record, and a string is cheaper to decode, hash and keep than an object. */
 export interface StoredRecord {
   readonly user: string
-  /** The records of one user and topic are one share of the log; see manager/audit/surplus.ts. */
+  /** Records with the same user and topic share a quota in the log; see manager/audit/surplus.ts. */
   readonly topic: string
   /** an AuditRecord, in printable ASCII */
   readonly json: string
@@ -72,9 +72,9 @@ export interface IdentifiedRecord extends StoredRecord {
   readonly id: string
 }
 
-/** A record of this size fits beside the largest transaction into one Raft entry. */
+/** A record of this size and the largest transaction fit into one Raft entry together. */
 export const MAX_RECORD_BYTES = 3_000
-/** stands for a client whose certificate proves nothing */
+/** the user name for a client whose certificate does not authenticate it */
 export const UNKNOWN_USER = 'unknown:client'
 
 /** `ci`, `service:traefik` or `machine:local`. The names of users have no colon. */
@@ -109,14 +109,14 @@ export function lineOf({ id, json }: IdentifiedRecord, members = ''): string {
   return `{${members}"ID":"${id}",${json.slice(1)}\n`
 }
 
-/** undefined if it is too long. It is ASCII, because what users write must not act on a terminal, nor end a line for any reader. */
+/** undefined if the JSON is too long. It is ASCII, so that user input cannot inject terminal escape codes or line breaks. */
 function fittingJson(record: AuditRecord): string | undefined {
   const json = JSON.stringify(record)
   const ascii = json.length > MAX_RECORD_BYTES ? json : json.replace(/[^ -~]+/g, escapeUnits)
   return ascii.length > MAX_RECORD_BYTES ? undefined : ascii
 }
 
-/** Texts get shorter more slowly than lists, so that many fields do not cost the record its names. */
+/** Cuts lists sooner than strings, so that a record with many changed fields keeps readable names. */
 function shortened(record: AuditRecord, most: number): AuditRecord {
   const longest = 16 + 24 * Math.min(most, 8)
   const cut = (text: string): string => (text.length > longest ? `${text.slice(0, longest)}...` : text)

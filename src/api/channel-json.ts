@@ -20,7 +20,7 @@ export interface ChannelSpecJson {
   readonly PeriodSeconds?: number
 }
 
-/** The body of `mute`. 0 ends the silence. */
+/** The body of `mute`. 0 seconds unmutes the channel. */
 export interface MuteJson {
   readonly Seconds?: number
 }
@@ -29,11 +29,11 @@ export interface ChannelJson {
   readonly ID: string
   readonly CreatedAt: string
   readonly Spec: Required<Omit<ChannelSpecJson, 'Address'>>
-  /** number of problems whose end the channel has not been told */
+  /** number of problems that the channel has not yet been told are resolved */
   readonly Open: number
   /** RFC 3339; empty unless the channel is muted */
   readonly MutedUntil: string
-  /** `At` is the time of the last delivered message, or of the first in a row of failures or of heartbeats. */
+  /** `At`: when the last message was delivered, or when the current series of failures or of heartbeats began. */
   readonly Outcome?: { readonly At: string; readonly Error: string }
 }
 
@@ -79,7 +79,7 @@ export function channelJson(channel: Channel, wallMs: number): ChannelJson {
 }
 
 /**
- * No refusal quotes a value, because the address may stand in the wrong field.
+ * Errors never quote a value, because the user may have put the secret address into the wrong field.
  * @throws {CodedError} INVALID_PARAMETER
  */
 export function settingsFromJson(spec: ChannelSpecJson, clusterId: string): ChannelSettings {
@@ -114,7 +114,7 @@ function checkedAddress(type: ChannelType, address: string): string {
     throw refusal(`the address has more than ${LIMITS.channelAddressCharacters} characters`)
   if (/[\s\p{C}]/u.test(address)) throw refusal('the address has a blank, a second line or a control character')
   if (!/^https?:\/\//i.test(address)) throw refusal('the address must begin with https:// or http://')
-  // In a password, "#" would end the host, and the message would go to a host with the user's name.
+  // A "#" in the password would cut the URL short, so that the user name would be read as the host.
   if (!URL.canParse(address) || address.includes('#'))
     throw refusal('the address is no valid URL: in a password, write "/" as %2F, "?" as %3F and "#" as %23')
   const url = new URL(address)

@@ -1,7 +1,7 @@
-// A clone is a second machine with the identity of a node, such as a copy of a virtual machine. The first machine stays. The leader tells
-// them apart (manager/dispatcher/clone-guard.ts), and a manager also looks for itself before it starts (worker/session/clone-checks.ts).
+// A clone is a second machine with a node's identity, such as a copy of a virtual machine. The first machine remains the node. The leader
+// detects clones (manager/dispatcher/clone-guard.ts); a starting manager also checks if it is one (worker/session/clone-checks.ts).
 
-/** A clone that was refused says so this often, so that the leader knows when it is gone. */
+/** A refused clone reports to the leader at this interval, so that the leader notices when the clone is gone. */
 export const CLONE_REPORT_MS = 10_000
 
 export interface CloneRecord {

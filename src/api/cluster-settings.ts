@@ -5,7 +5,7 @@ import { ADDRESS_RANGES, CLUSTER } from './settings/cluster.ts'
 import { SETTING_PREFIX, settingValue } from './settings/setting.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 
-/** The settings and the accesses among the cluster's labels, without the user's own labels. */
+/** The cluster's labels that hold settings or remote access entries (remote-access.ts), without the user's own labels. */
 export function settingsAndAccesses(labels: Labels | undefined): Labels {
   const isOurs = (label: string): boolean => label.startsWith(SETTING_PREFIX) || label.startsWith(ACCESS_LABEL_PREFIX)
   return Object.fromEntries(Object.entries(labels ?? {}).filter(([label]) => isOurs(label)))
@@ -41,7 +41,7 @@ export function cleanUpOf(spec: SwarmSpec | undefined): CleanUpSettings {
   }
 }
 
-/** The bounds of the logs that each node keeps of ended tasks. */
+/** Limits for the logs of ended tasks that each node keeps. */
 export interface KeptLogSettings {
   /** 0: none are kept */
   readonly sizeBytes: number
@@ -63,7 +63,7 @@ export interface BackupSettings {
 export function backupSettings(spec: SwarmSpec | undefined): BackupSettings | undefined {
   const labels = spec?.Labels
   const everyMs = settingValue(CLUSTER.backupEvery, labels)
-  // Unchecked, so that a backup fails with its reason instead of not being tried.
+  // These values are not validated here, so that an invalid value makes the backup fail with an error instead of being skipped.
   const folder = labels?.[CLUSTER.backupTo.label]
   const recipient = labels?.[CLUSTER.backupRecipient.label]
   if (everyMs === 'off' || !folder || !recipient) return undefined

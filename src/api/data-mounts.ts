@@ -6,7 +6,7 @@ import type { Driver, Labels, MountSpec, ServiceSpec, TaskSpec } from './spec.ts
 import { expandText } from './task-template.ts'
 import type { VolumeStorage } from './volumes/record.ts'
 
-/** A task, or what a task of this slot would have. */
+/** The fields of a task that determine its mounts. The task need not exist yet. */
 export interface SlotSpec {
   readonly spec: TaskSpec
   readonly serviceId: string
@@ -19,7 +19,7 @@ export interface SlotSpec {
 export interface DataMount {
   /** the volume's name or the bind mount's source, with templates expanded */
   readonly name: string
-  /** as the spec has it */
+  /** the source as written in the spec */
   readonly source: string
   readonly storage: VolumeStorage
   readonly isBind: boolean
@@ -31,7 +31,7 @@ export interface DataMount {
 
 const SHARED_FILE_SYSTEMS =
   /^(nfs\d*|cifs|smb\w*|ceph|glusterfs|lustre|beegfs|gfs2|ocfs2|9p|virtiofs|davfs|fuse(\..*)?|tmpfs|ramfs)$/i
-/** A name with these fields belongs to one node or one task, so no later task can return to it from elsewhere. */
+/** A name with these template fields is specific to one node or task, so a later task on another node cannot reuse the volume. */
 const PASSING_NAME = /\{\{.*(\.Node\b|\.Task\.(ID|Name)\b)/
 /** Docker's rule for names of volumes. */
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
@@ -40,7 +40,7 @@ export function isVolumeName(name: string): boolean {
   return VOLUME_NAME.test(name)
 }
 
-/** @param scope what the engine says of the driver; managers do not know it */
+/** @param scope the driver's scope as the engine reports it; managers do not know it */
 export function storageOf(driver: Driver | undefined, scope = 'local'): VolumeStorage {
   if (scope === 'global') return 'shared'
   if ((driver?.Name || 'local') !== 'local') return 'fixed'

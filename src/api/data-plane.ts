@@ -30,7 +30,7 @@ export interface Peer {
   readonly controlPort?: number
   /** true: the cluster is so large that not every node knows every other */
   readonly sparse?: boolean
-  /** true: the node's kernel sends probes back, so their loss means something; undefined for older versions, and for a node that is down */
+  /** true: the node's kernel echoes probes, so lost probes indicate a fault; undefined for older versions and for a node that is down */
   readonly answersProbes?: boolean
   /** as in the node's report */
   readonly ipv6?: Ipv6Support
@@ -83,7 +83,7 @@ export interface OverlayEndpoint {
    * service's virtual address, published ports and DNS names do not lead to it.
    */
   readonly serving: boolean
-  /** true: the task is on its way to `serving`; undefined in records from older managers */
+  /** true: the task is starting and not yet `serving`; undefined in records from older managers */
   readonly starting?: boolean
   /**
    * true: the container's node is down, so other nodes close existing connections to the container. undefined: the node
@@ -92,7 +92,7 @@ export interface OverlayEndpoint {
   readonly lost?: boolean
   /** true: swarmd has stopped on the container's node, which may be shutting down, or the node is silent; see `balancedOver` */
   readonly leaving?: boolean
-  /** Set by each node for itself, never by a manager; see `leastDoubted`. */
+  /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastDoubted`. */
   readonly doubt?: Doubt
   /**
    * Only true on the ingress network, for a container that is also on an encrypted network. Nodes then encrypt the
@@ -108,7 +108,7 @@ export interface OverlayEndpoint {
   readonly targets?: Readonly<Record<string, number>>
 }
 
-/** From mild to grave: large packets do not reach the container's node; none do; that node says that it is gone or has failed. */
+/** By severity. `narrow`: large packets do not reach the node. `silent`: none do. `dead`: it reports that it is gone or has failed. */
 const DOUBTS = ['narrow', 'silent', 'dead'] as const
 export type Doubt = (typeof DOUBTS)[number]
 
@@ -193,7 +193,7 @@ export interface DataPlaneReport {
   readonly nodeSubnet?: string
   /** The same for `NodeRanges.ipv6Prefix`. */
   readonly ipv6Prefix?: string
-  /** true: the data plane knows `Peer.sparse`; undefined from older versions, and from a data plane that does not work */
+  /** true: the data plane supports `Peer.sparse`; undefined from older versions, and from a data plane that does not work */
   readonly takesSparsePeers?: boolean
   /** see `Peer.answersProbes` */
   readonly answersProbes?: boolean
@@ -222,12 +222,12 @@ export function hasFixedRanges({ port, nodeSubnet }: DataPlaneReport): boolean {
   return port > 0 && nodeSubnet === undefined
 }
 
-/** Whether the report comes from a version that keeps containers only from the tunnel ports of the peers that it knows. */
+/** Whether the node must know all peers, because its version blocks containers only from the tunnel ports of known peers. */
 export function needsAllPeers({ port, takesSparsePeers }: DataPlaneReport): boolean {
   return port > 0 && takesSparsePeers !== true
 }
 
-/** Problem code: the host has lost an address at which other nodes reach the node, and the node could not follow. */
+/** Problem code: the host has lost an address at which other nodes reach it, and the node could not switch to another address. */
 export const ADDRESS_GONE = 'ADDRESS_GONE'
 
 /**
@@ -273,7 +273,7 @@ export function endpointMac(addresses: readonly string[]): string {
   return `02:42:${bytes.join(':')}`
 }
 
-/** The serving end points in which this node has no doubt, or else the least: a doubt may be wrong, so it never takes the last one. */
+/** The serving end points with the mildest `doubt`, ideally none. A doubt may be wrong, so it never excludes all end points. */
 export function leastDoubted(endpoints: readonly OverlayEndpoint[]): readonly OverlayEndpoint[] {
   const serving = endpoints.filter((endpoint) => endpoint.serving)
   const least = [undefined, ...DOUBTS].find((doubt) => serving.some((endpoint) => endpoint.doubt === doubt))

@@ -60,7 +60,7 @@ export function storedServiceSpec(spec: ServiceSpec, name: string): ServiceSpec 
   return {
     Name: name,
     Labels: Labels ?? {},
-    // After a leading spread, V8 would make new hidden classes for each spec.
+    // Object.assign, because V8 would create new hidden classes for each spec if the literal began with a spread.
     TaskTemplate: Object.assign(task, networks && { Networks: networks }, {
       ForceUpdate: ForceUpdate ?? 0,
       Runtime: Runtime ?? 'container',

@@ -22,10 +22,10 @@ import type { WitnessReport } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
-/** The only message on a `/standby` connection, from a manager that leads now. The worker's `hello` then makes it a session. */
+/** The only message on a `/standby` connection: the manager has become the leader. The worker's `hello` then starts a session on it. */
 export const STANDBY_CALL = { kind: 'leads' } as const
 
-/** The longest pause between two heartbeats of a worker that keeps its own pace. */
+/** The longest interval between heartbeats of a worker whose manager has not set an interval. */
 export const OWN_PACE_MS = 1_000
 
 const RETURN_GRACE_MS = 10_000
@@ -35,7 +35,7 @@ export function returnMs(periodMs: number): number {
   return Math.max(RETURN_GRACE_MS, periodMs)
 }
 
-/** A longer pause that both sides have agreed on is no silence: a node must survive as long a fault as at its own pace. */
+/** How much an agreed heartbeat interval exceeds the default. This time is not silence, so a node survives equally long outages. */
 export function agreedSilenceMs(pauseMs: number): number {
   return Math.max(0, pauseMs - OWN_PACE_MS)
 }
@@ -43,7 +43,7 @@ export function agreedSilenceMs(pauseMs: number): number {
 export interface HeartbeatPace {
   /** when the worker should send its next heartbeat, from now */
   readonly nextMs: number
-  /** If set, the worker may send some heartbeats that get no answer, with this pause after each. */
+  /** If set, the worker may send some unacknowledged (`quiet`) heartbeats, at this interval. */
   readonly quietMs?: number
 }
 
@@ -80,8 +80,8 @@ export interface AttachmentRequest {
   /** addresses that the user requests, at most one IPv4 and one IPv6 address; empty: the manager chooses */
   readonly addresses: readonly string[]
   /**
-   * Id of an attachment of this node that gets the name and the aliases, in place of a new one. `addresses` are its own, so that an older
-   * manager refuses the request with NO_ADDRESS.
+   * Set to give an existing attachment of this node the name and aliases, instead of creating a new attachment: its id. `addresses` are
+   * those of that attachment, so that an older manager refuses the request with NO_ADDRESS.
    */
   readonly renames?: string
   /** With `renames`: the container has stopped, so its names do not resolve. An older manager ignores that. */
@@ -111,7 +111,7 @@ export interface ImageRequest {
   readonly taskId: string
   /** The pull has failed or stalled, and the registry has not refused it. */
   readonly isRegistryDown?: boolean
-  /** The request is not for the task's own image, but for the one that its service's update brings. */
+  /** true: the request is for the image that the service is being updated to, not for the task's current image. */
   readonly isNext?: boolean
 }
 
@@ -143,16 +143,16 @@ export type WorkerMessage =
       /** undefined from older workers, which cannot resume a session */
       readonly holdings?: Holdings
       /**
-       * Whether the manager may answer heartbeats before it sends the assignments. Never with a fenced task: an answer would let it start,
-       * although the assignments may have replaced it.
+       * Whether the manager may answer heartbeats before it sends the assignments. Never set if the worker has a fenced task: an answer
+       * would let that task start, although the assignments may have replaced it.
        */
       readonly mayWait?: boolean
-      /** the same in all sessions of one run of the worker; undefined from older workers, which do not know `roll-call` */
+      /** identifies the worker's process across its sessions; undefined from older workers, which do not know `roll-call` */
       readonly runId?: string
     }
-  /** The answer to `roll-call`, also before `welcome`. `runsMs`: time since the start of the worker */
+  /** The answer to `roll-call`; it may be sent before `welcome`. `runsMs`: time since the worker started */
   | { readonly kind: 'present'; readonly call: number; readonly runsMs: number }
-  /** The only message on its connection: this machine was refused as a clone, and still runs. `address` as in `hello` */
+  /** The only message on its connection: this machine was refused as a clone, but still runs. `address` is the same as in `hello`. */
   | { readonly kind: 'clone'; readonly address: string }
   /** The only message on its connection: asks for a `redirect`, which lists the managers. */
   | { readonly kind: 'managers' }
@@ -218,9 +218,9 @@ export type ManagerMessage =
       readonly tellsWithdrawals?: boolean
       /** Whether the manager knows `leaving` and `witness`. */
       readonly takesDepartures?: boolean
-      /** Whether the manager serves `/standby`, so that the other managers probably do. */
+      /** Whether the manager serves `/standby`. If so, the other managers probably do too. */
       readonly takesStandbys?: boolean
-      /** size of the cluster, which says how long the next leader's queue may be; undefined from older managers */
+      /** number of nodes, from which the worker estimates how long a new leader may keep it waiting; undefined from older managers */
       readonly nodes?: number
     }
   /**
@@ -234,7 +234,7 @@ export type ManagerMessage =
     }
   /** only for workers with at least LEVELS.http that run the HTTP proxy */
   | SitesMessage
-  /** Without a pace, the worker keeps its own. */
+  /** Without `nextMs`, the worker chooses its own heartbeat interval. */
   | ({ readonly kind: 'heartbeat-ack'; readonly sequence: number } & Partial<HeartbeatPace>)
   /** Two workers claim to be this node, and the leader asks whether both run. */
   | { readonly kind: 'roll-call'; readonly call: number }
@@ -265,7 +265,7 @@ export type ManagerMessage =
    * addresses has confirmed the change with `programmed`, or has not answered for a minute.
    */
   | { readonly kind: 'withdrawn'; readonly taskIds: readonly string[] }
-  /** All nodes now send new connections to other tasks than these. */
+  /** No node sends new connections to these tasks any more. This is the answer to `leaving`. */
   | { readonly kind: 'bypassed'; readonly taskIds: readonly string[] }
   | { readonly kind: 'attachment'; readonly requestId: string; readonly answer: AttachmentAnswer }
   /** `problem` is why the node still lacks the task's image; '' if it has it now. */
@@ -300,13 +300,13 @@ export type ManagerMessage =
       readonly taskSocket?: TaskSocketKind
       /** when the worker removes unused images and containers; undefined from older managers: never */
       readonly cleanUp?: CleanUpSettings
-      /** the images that the clean-up spares; only the built ones while it is off, and undefined from older managers */
+      /** images that the clean-up must not remove; only built images while the clean-up is off; undefined from older managers */
       readonly keptImages?: readonly string[]
-      /** undefined from older managers: the default ones */
+      /** undefined from older managers: use the defaults */
       readonly keptLogs?: KeptLogSettings
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number
-      /** undefined from older managers: the default ones */
+      /** undefined from older managers: use the defaults */
       readonly nodeRanges?: NodeRanges
     }
 
@@ -322,7 +322,7 @@ export const SESSION_CLOSE = {
   malformed: 4004,
   /** no heartbeat arrived in time */
   expired: 4005,
-  /** another machine is this node; only for workers with a `runId` */
+  /** another machine has this node's identity; only for workers with a `runId` */
   clone: 4006,
 } as const
 
@@ -342,9 +342,9 @@ export type KeptLogsRequest =
 export type StreamRequest =
   | KeptLogsRequest
   | { readonly kind: 'task-logs'; readonly taskId: string; readonly options: LogOptions }
-  /** the requests of a proxy's task, as `accessLogStream` sends them */
+  /** the access log of a proxy task, as `accessLogStream` sends it */
   | { readonly kind: 'access-log'; readonly taskId: string; readonly query: AccessQuery }
-  /** the answers of one service through a proxy's task, as `answerCountStream` sends them */
+  /** counts of one service's responses through a proxy task, as `answerCountStream` sends them */
   | { readonly kind: 'answer-counts'; readonly taskId: string; readonly query: AnswerQuery }
   /** answered with an encoded UsageReport */
   | { readonly kind: 'usage'; readonly query: UsageQuery }
@@ -355,7 +355,7 @@ export type StreamRequest =
    * (see Tunnel).
    */
   | { readonly kind: 'tunnel' }
-  /** a tunnel too, for any command; only for nodes whose description has `VolumeProblem` */
+  /** a tunnel for any NodeCommand, despite its name; only for nodes whose description has `VolumeProblem` */
   | { readonly kind: 'volume'; readonly order: NodeCommand }
 
 /**
@@ -375,7 +375,7 @@ export type StreamFrame =
    * terminal without frames, so the worker puts it into stdout frames.
    */
   | { readonly kind: 'data'; readonly data: Uint8Array }
-  /** a message beside the data, which needs no credit */
+  /** an out-of-band message, which needs no credit */
   | { readonly kind: 'note'; readonly note: CommandNote }
   | { readonly kind: 'end' }
   | { readonly kind: 'error'; readonly code: string; readonly message: string }

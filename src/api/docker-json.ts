@@ -68,7 +68,7 @@ export interface TaskJson extends ObjectJson {
     readonly Cause?: TaskCause
     readonly Wait?: TaskWait
     readonly NotReady?: true
-    /** about a task that runs, but may not serve its clients */
+    /** a warning that the task runs, but may not be serving its clients */
     readonly Warning?: string
     readonly ContainerStatus?: { readonly ContainerID?: string }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }

@@ -1,19 +1,19 @@
-// What it means for a node that its Docker Engine has stopped or hangs, while its swarmd runs (worker/tasks/engine-watch.ts).
+// The state of a node whose Docker Engine has stopped or hangs while swarmd still runs (worker/tasks/engine-watch.ts).
 
 import type { NodeDescription } from './spec.ts'
 
-/** `containers-stop`: the engine shuts down, and has sent them their stop signal. With `no-containers`, the node is down. */
+/** `containers-stop`: the engine is shutting down and has signalled its containers. `no-containers`: the node counts as down. */
 export type EngineOutage = NonNullable<NodeDescription['EngineOutage']>
 
-/** An engine that is away for this long does not just restart. */
+/** An engine that is unreachable for this long is not merely restarting. */
 export const OUTAGE_MS = 15_000
 
-/** Older workers report only the problem. */
+/** Older workers report only `EngineProblem`. */
 export function lacksEngine({ EngineOutage, EngineProblem }: NodeDescription): boolean {
   return EngineOutage !== undefined || EngineProblem !== undefined
 }
 
-/** Whether tasks that count as running may be about to end, or have ended unnoticed by an older worker. */
+/** Whether tasks that count as running may be about to end, or may have ended without an older worker noticing. */
 export function mayLoseContainers({ EngineOutage, EngineProblem }: NodeDescription): boolean {
   return EngineOutage === undefined ? EngineProblem !== undefined : EngineOutage === 'containers-stop'
 }

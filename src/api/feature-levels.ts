@@ -12,7 +12,7 @@ export const LEVELS = {
   dataPlane: 2,
   /** autolock and rotation of the root CA */
   security: 3,
-  /** Addresses of published ports and static addresses. An older worker would open such a port on all addresses. */
+  /** Addresses of published ports and static addresses. An older worker would open the port on all addresses. */
   publishAddresses: 4,
   /** workers get a secret of a driver once for each task */
   driverSecrets: 4,
@@ -23,17 +23,17 @@ export const LEVELS = {
   scheduledBackups: 5,
   /** durations such as `.5h` and `+1h` */
   looseDurations: 5,
-  /** managers decide by the lineages of volumes */
+  /** managers use the lineages of volumes (volumes/lineage.ts) for their decisions */
   lineages: 6,
   /** managers tell nodes their node subnet and entry address */
   nodeRanges: 7,
-  /** An older leader would give such a network subnets and a VXLAN id. */
+  /** An older leader would allocate subnets and a VXLAN id for a node-local network. */
   nodeLocalNetworks: 7,
   /** managers tell nodes the reserved ranges too */
   reservedRanges: 8,
   /** labels that publish an address for one target port */
   targetAddresses: 8,
-  /** proxies know conditions, headers, other servers and tasks that speak HTTPS */
+  /** proxies support conditions, headers, other servers and HTTPS back ends */
   routeSteps: 8,
   proxySettings: 8,
   /** external ACME accounts, and ACME servers for single services */
@@ -46,9 +46,9 @@ export const LEVELS = {
   releases: 10,
   /** An older leader or worker would start a service without its hooks. */
   hooks: 10,
-  /** An older worker would make a file of such a secret. */
+  /** An older worker would mount the secret as a file instead of setting the variable. */
   secretVariables: 10,
-  /** An older leader would let a deployer run the built images of other stacks, and brings none to a node. */
+  /** An older leader would let a deployer run the built images of other stacks, and would not copy built images to nodes. */
   builtImages: 10,
   /** An older leader would run a scheduled job when it is deployed, and never again. */
   schedules: 10,
@@ -57,7 +57,7 @@ export const LEVELS = {
   /** workers keep the logs of ended tasks, and search logs */
   keptLogs: 11,
   transferPort: 11,
-  /** A successor prepares while the old task runs. An older leader would start it beside that task, or kill a migration. */
+  /** A new task is prepared while the old task runs. An older leader would run both at once, or kill a migration. */
   safeUpdates: 12,
   /** An older leader would ignore the networks, secrets and configs that come with a release, and its clean-up. */
   releaseObjects: 12,
@@ -65,11 +65,11 @@ export const LEVELS = {
   listeningPorts: 12,
   /** An older worker would kill a task that is not ready, and an older leader would send it traffic. */
   readiness: 12,
-  /** An older leader would call a release live whatever its tasks answer. */
+  /** An older leader would mark a release as live even if its tasks answer with errors. */
   errorRatio: 12,
-  /** An older leader would keep an outdated difference of clocks, and create tasks without their index. */
+  /** An older leader would keep an outdated clock offset, and create tasks without `createdIndex`. */
   clocks: 12,
-  /** An older leader would give a clone the session, and keep its record for good. */
+  /** An older leader would give the session to a clone, and never remove the clone's record. */
   clones: 12,
 } as const
 export type Feature = keyof typeof LEVELS
@@ -78,13 +78,13 @@ interface Leveled {
   readonly featureLevel: number
 }
 
-/** @param holder the cluster, or a node; undefined (no cluster yet) has no feature */
+/** @param holder the cluster or a node; undefined (no cluster yet) gives false */
 export function hasFeature(holder: Leveled | undefined, feature: Feature): boolean {
   return holder !== undefined && holder.featureLevel >= LEVELS[feature]
 }
 
 /**
- * Refuses what a manager of the cluster is too old for: as the leader, that manager would ignore it, or refuse other commands because of it.
+ * Refuses a feature that a manager is too old for: as the leader, it would ignore the feature, or refuse other commands because of it.
  * @param what the subject of the message, in the singular: "autolock"
  * @param code FEATURE_LEVEL (status 501) for a whole route, which clients then treat as missing
  * @throws {CodedError} `code`

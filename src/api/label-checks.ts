@@ -10,7 +10,7 @@ import { COPIES_LABEL, copySettings, VOLUMES_LABEL } from './volumes/labels.ts'
 
 /**
  * The error in the first invalid or unknown setting among the cluster's labels; undefined if all settings are valid.
- * @param stored the labels of an existing cluster. Those that stay as they are pass: another version may have written them, and they
+ * @param stored the labels of an existing cluster. Unchanged labels are accepted: another version may have written them, and they
  *   must not block an unrelated command.
  */
 export function clusterSettingProblem(labels: Labels | undefined, stored?: Labels): string | undefined {

@@ -1,5 +1,5 @@
-// Limits for the inputs of swarmd and swarmctl. Each lies far above real use, and is checked before the work that it bounds.
-// docs/reference/limits.md states them.
+// Limits for the inputs of swarmd and swarmctl. Each limit is far above real use, and is checked before the work that it bounds.
+// docs/reference/limits.md lists them.
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -10,7 +10,7 @@ export const LIMITS = {
   requestValues: 500_000,
   requestCollections: 100_000,
   numberDigits: 100,
-  /** Levels of JSON, of YAML, of `${A:-${B}}` and of `extends`. */
+  /** Nesting depth of JSON, of YAML, of `${A:-${B}}` and of `extends`. */
   nesting: 100,
   /**
    * A transaction has at most 1 MiB. An update writes the old and the new spec in one transaction, and a restart writes
@@ -18,56 +18,56 @@ export const LIMITS = {
    */
   specBytes: 480 * KIB,
   labels: 10_000,
-  /** Of one object other than a service, whose spec has a limit of its own. */
+  /** All labels of one object. Services are limited by `specBytes` instead. */
   labelBytes: 480 * KIB,
   /** A service that was updated holds each port four times, and must still fit into a transaction. */
   servicePorts: 3_800,
-  /** What all templates of a service may read and write together. Linux starts no program with a larger environment. */
+  /** Characters that all templates of a service may read and write in total. Linux refuses a larger environment anyway. */
   serviceTemplateCharacters: 4 * MIB,
-  /** One variable with its name, or one argument: 32 pages of 4 KiB, less the closing zero. */
+  /** One environment variable with its name, or one argument: 32 pages of 4 KiB, minus the terminating zero. */
   argumentBytes: 128 * KIB - 1,
   networkSubnets: 256,
-  /** All objects, as JSON. A backup takes 512 MiB; the rest is for what the managers write by themselves. */
+  /** All objects, as JSON. A backup holds up to 512 MiB; the difference is reserved for the managers' own writes. */
   storeBytes: 448 * MIB,
   /** All secrets and configs, as JSON. A client holds the list of configs in one string. */
   storedPayloadBytes: 256 * MIB,
-  /** That one node reports. */
+  /** In the report of one node. */
   failingRoutes: 100,
-  /** The images that one node is told to fetch for updates. Further ones follow as updates end. */
+  /** Images that one node prefetches for updates at a time. Further images follow as updates end. */
   nextImages: 100,
-  /** Of each kind: services, networks, secrets and configs. */
+  /** Objects of each kind in one stack: services, networks, secrets and configs. */
   stackObjects: 10_000,
   /** A release names all its services in one transaction. */
   releaseServices: 2_000,
-  /** Networks, secrets and configs that one deployment may remove. The next one removes further ones. */
+  /** Networks, secrets and configs that one deployment may remove. The next deployment continues with the rest. */
   cleanedObjects: 500,
-  /** Digests in a worker's `hello`: one for each of its networks. It gets the sections of further ones again. */
+  /** Digests in a worker's `hello`, one per network. The leader resends the records of any further networks. */
   resumedSections: 10_000,
-  /** Of one kind of hook, in one service. */
+  /** Steps per kind of hook in one service. */
   hookSteps: 20,
-  /** Of a failed health check, in its task's status. */
+  /** Output of a failed health check, as stored in the task's status. */
   checkOutputCharacters: 500,
-  /** The lowest TCP ports on which a task listens, in its status. */
+  /** Listening TCP ports in a task's status. The lowest ports are kept. */
   listeningPorts: 32,
   releaseMessageCharacters: 500,
-  /** A registry login in a release: as much as fits into the headers of a request. */
+  /** A registry login in a release. It must fit into the headers of an HTTP request. */
   loginCharacters: 16 * KIB,
-  /** Of each kind, for one stack: networks, hosts, ports and folders. */
+  /** RBAC exceptions of each kind for one stack: networks, hosts, ports and folders. */
   stackExceptions: 200,
-  /** One platform of an image of `--build`, unpacked. */
+  /** The unpacked size of an image from `--build`, per platform. */
   builtImageBytes: 20 * 1024 * MIB,
-  /** Engines take no more. */
+  /** The Docker Engine accepts no more layers. */
   imageLayers: 127,
-  /** A tag has room for this many fingerprints. */
+  /** Limited by the number of fingerprints that fit into an image tag. */
   buildPlatforms: 4,
   scheduleCharacters: 500,
   /** Entries in the history of one job. */
   jobRuns: 20,
   jobRunsWithLogs: 3,
-  /** A pattern of `--grep`, and its steps with all repetitions written out. They bound the work for each character of a log. */
+  /** The length of a `--grep` pattern, and its steps with all repetitions expanded. Both bound the work per character of a log. */
   grepCharacters: 500,
   grepSteps: 200,
-  /** The lines that `--grep` with `--tail` holds of one task. */
+  /** The lines of one task that `--grep` with `--tail` holds in memory. */
   grepTailBytes: 16 * MIB,
   textFileBytes: 4 * MIB,
   planFileBytes: 256 * MIB,
@@ -75,47 +75,47 @@ export const LIMITS = {
   stackFiles: 200,
   stackValues: 500_000,
   stackTextBytes: 16 * MIB,
-  /** The contents of all secrets, or of all configs, of a stack. */
+  /** The total contents of a stack's secrets; the same limit applies to its configs. */
   stackPayloadBytes: 128 * MIB,
   /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */
   expandedPorts: 50_000,
   /** Files and folders of one `stack watch`. */
   watchedFiles: 100_000,
-  /** Of one service. */
+  /** Per service. */
   watchRules: 100,
-  /** Of one `ignore` or `include`. */
+  /** Per `ignore` or `include`. */
   watchPatternCharacters: 16 * KIB,
   /** The files of one sync, which swarmctl holds in memory. */
   syncBytes: 256 * MIB,
   users: 1_000,
-  /** Of one user, or of one service with a role. */
+  /** Per user, or per service with a role. */
   grantedStacks: 200,
   stackNameCharacters: 255,
   contextAddresses: 16,
-  /** Different hosts in the addresses of all contexts. Each one is named in the managers' certificates. */
+  /** Distinct hosts in the addresses of all contexts. The managers' certificates list each host. */
   contextHosts: 100,
   /** One answer of a registry to swarmctl. Registries accept no larger manifest. */
   registryAnswerBytes: 4 * MIB,
-  /** All requests of swarmctl to a registry for one image. */
+  /** Total time for all requests of swarmctl to a registry for one image. */
   registrySeconds: 20,
-  /** Open requests of one user who is no admin, at one manager. A dashboard has a stream or two for each container. */
+  /** Open requests of one non-admin user at one manager. A dashboard opens a stream or two for each container. */
   userRequests: 2_000,
-  /** Twice his requests, so that he still gets their refusal. */
+  /** Twice `userRequests`, so that a user over that limit can still connect and receive the refusal. */
   userConnections: 4_000,
   channels: 20,
   channelAddressCharacters: 2_000,
-  /** Open problems of one channel. They are stored in one transaction. */
+  /** Open problems per notification channel. They are stored in one transaction. */
   channelAlerts: 1_000,
   muteDays: 30,
-  /** Services in the history of usage of one node. Those that still run there are kept beyond it. */
+  /** Services in one node's usage history. Services that still run on the node are kept even beyond this limit. */
   usageServices: 500,
-  /** One node's answer about usage. A row with the series of a day has 13 KiB. */
+  /** One node's usage report. A row with one day's time series has 13 KiB. */
   usageReportBytes: 32 * MIB,
   /** Direct connections of one node to others. Further transfers pass through the leader. */
   linksPerNode: 128,
   /** Open WebSockets of one `swarmctl ui`. A tab has a few. */
   pageStreams: 200,
-  /** Actions that run at one time; also the plans that wait for their deployment. */
+  /** Concurrent actions of `swarmctl ui`; also the limit for plans that wait to be deployed. */
   pageActions: 16,
   /** Room for a Compose file of `textFileBytes`, as JSON. */
   pageMessageBytes: 9 * MIB,

@@ -1,11 +1,11 @@
-// What managers and workers both know about the TCP ports on which tasks listen.
+// Rules about the TCP ports on which tasks listen, shared by managers and workers.
 
 import type { TaskStatus } from './objects.ts'
 import type { EndpointSpec } from './spec.ts'
 
-/** How long a new task without a health check may take to listen where its predecessor did. */
+/** How long a new task without a health check may take to listen on the same ports as its predecessor. */
 export const LISTEN_MAX_MS = 60_000
-/** A program that has listened on other ports for this long has probably moved to them. */
+/** A program that has listened on other ports for this long has probably changed its ports. */
 export const MOVED_AFTER_MS = 10_000
 
 /** The container's TCP ports that are published, in either mode. */
@@ -14,7 +14,7 @@ export function targetPorts(endpoint: EndpointSpec | undefined): readonly number
   return [...new Set(published.flatMap(({ TargetPort }) => TargetPort ?? []))]
 }
 
-/** Whether the kernel may have chosen the port, so that the next start of the program gets another one. */
+/** Whether the port is in Linux's ephemeral range, so that the program may get a different port at its next start. */
 export function mayBeRandom(port: number): boolean {
   return port >= 32_768 && port <= 60_999
 }
@@ -24,7 +24,7 @@ export function portsText(ports: readonly number[]): string {
   return `${ports.length === 1 ? 'port' : 'ports'} ${ports.join(', ')}`
 }
 
-/** The warning about a task whose wait has timed out; '' for any other task. */
+/** The warning about a task that did not listen on its expected ports in time; '' for any other task. */
 export function listenWarning({ missedPorts, listeningPorts = [] }: TaskStatus): string {
   if (!missedPorts) return ''
   const advice =

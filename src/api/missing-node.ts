@@ -1,5 +1,5 @@
-// How a node's record says that the leader waits for it: because many nodes are silent (manager/dispatcher/loss-brake.ts), or after a
-// restore. The status message carries it, because a manager of any version replaces that when the node returns or goes down.
+// Status messages for a missing node that the leader waits for: because many nodes are silent (manager/dispatcher/loss-brake.ts), or after
+// a restore. The state is kept in the message, because managers of all versions replace the message when the node returns or goes down.
 
 import { mayLoseContainers } from './engine-outage.ts'
 import type { Node } from './objects.ts'

@@ -1,4 +1,4 @@
-// All commands that the leader gives to nodes, and all notes on their tunnels.
+// All commands that the leader sends to nodes, and all notes (out-of-band messages) on the commands' tunnels.
 
 import type { ImageCommand } from './images/commands.ts'
 import type { FetchCommand } from './images/next-image.ts'

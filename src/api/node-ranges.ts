@@ -14,15 +14,15 @@ export interface NodeRanges {
   readonly subnet: string
   /** Published ports lead to this address on each host. Further nodes on one host take the next addresses. */
   readonly entryAddress: string
-  /** Has a /30 for the link between a host and each data plane on it. */
+  /** Contains a /30 for the link between a host and each data plane on it. */
   readonly linkSubnet: string
   /** The virtual addresses of the HTTP proxy's back ends. They exist only between a proxy and the data plane of its node. */
   readonly backendSubnet: string
-  /** Has the IPv6 addresses of the gateway network and of the link to the host. It must be the same on all nodes. */
+  /** Contains the IPv6 addresses of the gateway network and of the link to the host. It must be the same on all nodes. */
   readonly ipv6Prefix: string
 }
 
-/** The ranges without a setting. Older versions know no others. */
+/** The ranges that apply without a setting. Older versions support only these. */
 export const DEFAULT_NODE_RANGES: NodeRanges = {
   subnet: '100.96.0.0/15',
   entryAddress: '172.31.254.77',
@@ -31,20 +31,20 @@ export const DEFAULT_NODE_RANGES: NodeRanges = {
   ipv6Prefix: 'fd73:7761:726d::/48',
 }
 
-/** A range that lies in a space for special purposes, outside the addresses from which networks usually come. */
+/** A range inside a special-purpose address space, outside the addresses that networks normally use. */
 export interface ReservedRange {
   readonly field: 'linkSubnet' | 'backendSubnet' | 'ipv6Prefix'
   readonly label: string
   readonly summary: string
   readonly space: string
   readonly prefix: number
-  /** Parts of `space` that others use without a route that would show it. */
+  /** Parts of `space` that are often in use even if no route points to them. */
   readonly except: readonly string[]
-  /** What a new cluster tries after the default. */
+  /** Alternatives that a new cluster tries if the default collides. */
   readonly others: readonly string[]
-  /** Whether a network of the cluster collides with the range. */
+  /** Whether the cluster's networks must not overlap with the range. */
   readonly excludesNetworks: boolean
-  /** Who loses the addresses of a route into the range, as the subject and verb of a message. */
+  /** For messages: who can no longer reach addresses that a host route has in this range, as a subject and verb. */
   readonly losers: string
 }
 
@@ -55,7 +55,7 @@ export const RESERVED_RANGES: readonly ReservedRange[] = [
     summary: 'the subnet of the link between each host and its data plane',
     space: '169.254.0.0/16',
     prefix: 24,
-    // RFC 3927 reserves the first and the last one. Clouds have their metadata, name and time servers in the other two.
+    // RFC 3927 reserves the first and the last /24. Clouds have their metadata, name and time servers in the other two.
     except: ['169.254.0.0/24', '169.254.169.0/24', '169.254.170.0/24', '169.254.255.0/24'],
     others: ['169.254.177.0/24', '169.254.237.0/24'],
     excludesNetworks: true,
@@ -87,7 +87,7 @@ export const RESERVED_RANGES: readonly ReservedRange[] = [
 
 /** Half of the smallest node subnet has addresses for 4,094 nodes. */
 export const NODE_SUBNET_PREFIXES = { min: 15, max: 19 } as const
-/** The last byte of an entry address leaves room for all nodes that can share a host. */
+/** The highest last byte of an entry address. Further nodes on the same host use the addresses above it. */
 export const ENTRY_BYTE_MAX = 190
 
 /** The private addresses of RFC 1918. */
@@ -115,15 +115,15 @@ export function fitsRange({ space, prefix, except }: ReservedRange, text: string
 }
 
 /**
- * Whether a route or network collides with `subnet` as this range. One that covers the range's whole space does not: many hosts have a
- * route for all of 169.254.0.0/16 or fd00::/8, which says nothing about the addresses in use, and no choice could avoid it.
+ * Whether the route or network `other` collides with `subnet`, a candidate for the range. A route that covers the whole `space` does not
+ * count: many hosts route all of 169.254.0.0/16 or fd00::/8, which does not show the addresses in use, and cannot be avoided.
  */
 export function collides({ space }: ReservedRange, subnet: string, other: Cidr): boolean {
   const [own, whole] = [parseCidr(subnet), parseCidr(space)]
   return own !== undefined && whole !== undefined && overlaps(own, other) && !containsCidr(other, whole)
 }
 
-/** The subnet, if the text is its usual notation and it lies in one of the subnets of `space`. */
+/** Parses a subnet; undefined unless the text is in canonical notation and the subnet lies within one of `space`. */
 export function subnetWithin(text: string, space: readonly string[]): Cidr | undefined {
   const cidr = parseCidr(text)
   if (!cidr || formatCidr(cidr) !== text) return undefined

@@ -1,13 +1,13 @@
-// What a node reports in its description about failing routes and its memory. The node decides, so a report changes rarely.
+// What a node reports in its description about failing routes and low memory. The node applies the thresholds, so reports change rarely.
 
 /** A route whose requests keep getting 5xx, or no answer, at the node's proxy. */
 export interface FailingRoute {
   /** as in the access log */
   readonly Route: string
   readonly Service: string
-  /** of the last such answer; CLIENT_LEFT if there is none */
+  /** status of the last failed request; CLIENT_LEFT if it got no response */
   readonly Status: number
-  /** of the recent requests; approximate, because the node reports it again only after a large change */
+  /** percentage of recent requests that failed; approximate, because the node reports it again only after a large change */
   readonly Percent: number
   /** RFC 3339 */
   readonly Since: string
@@ -20,5 +20,5 @@ export interface MemoryShortage {
   readonly HasKilled: boolean
 }
 
-/** How long a node counts as out of memory after the kernel's last kill. */
+/** How long a node counts as out of memory after the last OOM kill. */
 export const MEMORY_KILL_NOTICE_MS: number = 10 * 60_000

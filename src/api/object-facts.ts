@@ -54,7 +54,7 @@ export function isStoppedAttachment(task: Task): boolean {
   return isAttachment(task) && task.status.message === ATTACHMENT_MESSAGES.stopped
 }
 
-/** Whether the task stops by itself when its node has no leader. */
+/** Whether the worker stops the task when it loses contact with the leader. */
 export function isFenced(task: Task): boolean {
   return task.stopAloneAfterMs !== undefined
 }

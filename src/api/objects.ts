@@ -89,11 +89,11 @@ export interface Cluster extends Base {
   readonly featureLevel: number
   /** The key that `swarm unlock` asks for, in base64; empty without autolock. */
   readonly unlockKey: string
-  /** Whether slots return to their volumes unless a label says otherwise. Not set in clusters that an older version has created. */
+  /** Whether a slot's tasks return to the node with their volumes by default. Not set in clusters that an older version created. */
   readonly volumesStay?: boolean
   /**
-   * A restore or a forced cluster begins a new history, because the disks may know more than the store. `nodeIds`: the nodes that the
-   * store knew then.
+   * Changes with each restore or `--force-new-cluster`, after which the nodes' disks may be newer than the store. `nodeIds`: the nodes in
+   * the store at that time.
    */
   readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
 }
@@ -101,7 +101,7 @@ export interface Cluster extends Base {
 export interface Node extends Base {
   readonly kind: 'node'
   readonly spec: NodeSpec
-  /** The current role, from the node's certificate; `spec.Role` is the wanted one. */
+  /** The current role, from the node's certificate; `spec.Role` is the desired role. */
   readonly role: 'worker' | 'manager'
   /** reported by the worker when it registers and when it changes */
   readonly description: NodeDescription
@@ -129,9 +129,8 @@ export interface Node extends Base {
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string
   /**
-   * Since when the leader has seen the node without a gap (RFC 3339, the leader's wall clock): the start of its session,
-   * or the end of a stall of the leader.
-   * undefined if only older managers have seen it.
+   * Since when the leader has been in uninterrupted contact with the node (RFC 3339, the leader's wall clock): the start of its session, or
+   * the end of a stall of the leader. undefined if only older managers have seen it.
    */
   readonly readySince?: string
   /**
@@ -141,13 +140,13 @@ export interface Node extends Base {
   readonly awayUntil?: string
   /** How far the node's clock is ahead of the leader's; only set while they differ. */
   readonly clockAheadMs?: number
-  /** On a node that is down because it shuts down: tasks that may still write, so that their successors must wait. */
+  /** Set on a node that is down because it is shutting down: tasks that may still write, so their successors must wait. */
   readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
   readonly awaitedUntil?: string
-  /** The length of that wait, which begins again if a wrong clock has dated it. An older swarmd does not set it. */
+  /** The length of that wait, which restarts if a wrong clock produced `awaitedUntil`. An older swarmd does not set it. */
   readonly awaitedMs?: number
-  /** the last history (`Cluster.history`) in which the node has reported its volumes */
+  /** the last `Cluster.history.id` under which the node reported its volumes */
   readonly surveyedIn?: string
   /**
    * Only set if the cluster rebalances onto nodes that join or return. While the node takes no tasks, the value is
@@ -204,20 +203,20 @@ export interface Service extends Base {
   readonly runs?: JobRuns
   /** the current or last rebalancing of the service's tasks */
   readonly rebalance?: Rebalance
-  /** The sources of the volume mounts that a deployer has added. A worker rejects a task if one has a driver or options on its node. */
+  /** The volumes that a deployer has added. A worker rejects a task if such a volume has a driver or options on its node. */
   readonly plainVolumes?: readonly string[]
   /** Only managers set the role, so no label can turn a service into the proxy, which gets private keys. */
   readonly httpRole?: HttpRole
-  /** the last release that has written the spec; a new leader reads from it which steps are applied */
+  /** the last release that wrote the spec; a new leader uses it to tell which steps are already applied */
   readonly releaseId?: string
-  /** Set on a job that runs a `pre_start` step. Such a job is no part of its stack's releases. */
+  /** Set on a job that runs a `pre_start` step. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
 }
 
 export interface JobStatus {
   readonly iteration: number
   readonly lastExecution: string
-  /** The iteration gets no further task, and nobody waits for it. A task that runs may finish. */
+  /** The iteration gets no more tasks, and no command waits for it. A running task may finish. */
   readonly isIdle?: true
 }
 
@@ -269,7 +268,7 @@ export interface UpdateProgress {
   readonly failedTaskIds: readonly string[]
   /** the keys of their slots, so that a slot counts once towards the allowed ratio; undefined from older leaders */
   readonly failedSlots?: readonly string[]
-  /** The first failure after a monitor period. It counts only when another one follows. */
+  /** The first failure after the monitor period. It counts only if a second failure follows. */
   readonly lateFailure?: { readonly taskId: string; readonly slot: string }
   readonly totalSlots: number
   /**
@@ -277,7 +276,7 @@ export interface UpdateProgress {
    * slots left.
    */
   readonly lastSlotDoneAt: string
-  /** Since when the update cannot stop the next old task (RFC 3339). */
+  /** Since when the update has been unable to stop the next old task (RFC 3339). */
   readonly waitsSince?: string
   /** Set with `waitsSince`. undefined from older leaders, which wait only for a node. */
   readonly waitsFor?: 'node' | 'image' | 'new-task'
@@ -311,20 +310,20 @@ export interface TaskStatus {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the image exposes; only back ends of the HTTP proxy report them */
   readonly exposedPorts?: readonly number[]
-  /** An older follower stores it unread, and an older leader drops it from a worker's report. */
+  /** An older follower stores this field without reading it, and an older leader drops it from a worker's report. */
   readonly cause?: TaskCause
-  /** What `error` says about a pending task. Older leaders write only the text. */
+  /** Why the task is pending, as a structured form of `error`. Older leaders write only `error`. */
   readonly wait?: TaskWait
   /** The leader has rejected the task, because its node no longer fits it. */
   readonly isMisplaced?: true
-  /** The task runs, but gets no traffic, because its health check fails and its service asks for that in place of a restart. */
+  /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
   /**
    * TCP ports on which the program takes connections from outside, from the state `running` on; an ended task keeps them. undefined from
    * older workers, and for jobs.
    */
   readonly listeningPorts?: readonly number[]
-  /** those of the task's `awaitedPorts` on which it does not listen, although its wait has timed out */
+  /** the `awaitedPorts` on which the task was still not listening when the wait timed out */
   readonly missedPorts?: readonly number[]
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
   readonly nextImage?: NextImageReport
@@ -361,10 +360,7 @@ export interface Task extends Base {
   readonly nodeId: string
   readonly desiredState: TaskState
   readonly status: TaskStatus
-  /**
-   * Raft index of the last change of `status`. Changes of other fields count in `meta.version`. Docker's API shows the
-   * higher index.
-   */
+  /** Raft index of the last change of `status`. Other changes update `meta.version`. Docker's API shows the higher index. */
   readonly statusVersion: number
   readonly endpoint: Endpoint | undefined
   readonly attachments: readonly Attachment[]
@@ -377,13 +373,13 @@ export interface Task extends Base {
    * with this number. A task that runs for a minute resets the number to 0. undefined means 0.
    */
   readonly failures?: number
-  /** The leader that created the task knew the role in `serviceLabels`. An older leader lets such a task have an admin's socket. */
+  /** The leader that created the task enforced the socket role in `serviceLabels`. An older leader would give the task admin rights. */
   readonly hasRoleSocket?: true
   /** set on the task of a `pre_start` step */
   readonly standsFor?: StandsFor
   /** why the task was created */
   readonly origin?: TaskOrigin
-  /** Without a health check, the task counts as running when it listens on these TCP ports. undefined: its predecessor's are unknown. */
+  /** Without a health check, the task counts as running once it listens on these TCP ports. undefined: predecessor's ports unknown. */
   readonly awaitedPorts?: readonly number[]
   /**
    * For tasks of an update: when the leader saw that the task was running or had ended (RFC 3339). The update's delay
@@ -394,37 +390,37 @@ export interface Task extends Base {
   readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
-  /** With `followsPredecessor`: when the old task was told to stop (RFC 3339). The time limits of the task's start count from then. */
+  /** With `followsPredecessor`: when the old task was told to stop (RFC 3339). This task's start-up timeouts count from then. */
   readonly turnAt?: string
-  /** The task was rejected, and its successor has tried another node at once. So it does not count as a failure. */
+  /** The task was rejected and immediately retried on another node, so it does not count as a failure. */
   readonly isRetriedElsewhere?: true
   /** the cluster's default log driver when the task was created; undefined if the spec names a log driver */
   readonly logDriver?: Driver
   /** How the scheduler chose the task's node; undefined if there was no choice, as for tasks of global services. */
   readonly placement?: TaskPlacement
   /**
-   * The scheduler has given the task the room of its slot's other tasks on its node, so it must not start before they have ended. Only from
-   * feature level 12 on, because the store of an older manager would refuse the assignment.
+   * The task reuses the resources that its slot's other tasks have reserved on the node, so it must not start before they have ended. Only
+   * from feature level 12 on, because the store of an older manager would refuse the assignment.
    */
   readonly sharesRoom?: true
   /** The nodes that had rejected the spec when the task was created (placement/rejections.ts). From feature level 12 on. */
   readonly rejections?: {
-    /** at most 32; the one that has rejected the slot last comes last */
+    /** at most 32; the most recent rejection is last */
     readonly nodeIds: readonly string[]
-    /** how often in a row a node of the list has rejected the slot again */
+    /** how many times in a row a listed node has rejected the slot again */
     readonly repeats: number
-    /** Raft index from which rejections counted */
+    /** Raft index from which rejections are counted */
     readonly since: number
   }
   /** the service's role when the task was created */
   readonly httpRole?: HttpRole
-  /** a copy of the service's */
+  /** a copy of `Service.plainVolumes` */
   readonly plainVolumes?: readonly string[]
-  /** The worker rejects the task if one of these is gone, because the engine would create an empty volume in silence. */
+  /** The worker rejects the task if one of these volumes is missing, because the engine would silently create an empty volume. */
   readonly requiredVolumes?: readonly RequiredVolume[]
   /** names of the volumes that no other task may write to while this one runs */
   readonly soleWriterOf?: readonly string[]
-  /** text for users if the task starts on other data than its slot's newest */
+  /** text for users if the task does not start on its slot's newest data */
   readonly volumeNotice?: string
   /**
    * The worker stops the task when no leader has answered it for this long, because managers then start a successor
@@ -525,7 +521,7 @@ export interface OrderFailure {
   readonly retryMs: number
   /** wall time of the failure; undefined from older versions */
   readonly atMs?: number
-  /** digest of the cluster's ACME settings at the time; other settings end the delay */
+  /** digest of the cluster's ACME settings at the time; if the settings change, the retry delay ends */
   readonly settings: string
 }
 
@@ -537,7 +533,7 @@ export interface User extends Base, UserRecord {
   readonly kind: 'user'
 }
 
-/** A stack exists through the labels of its objects. It has this record only if there is more to say about it. */
+/** A stack is defined by the labels of its objects. This record exists only if the stack has further data, such as RBAC exceptions. */
 export interface Stack extends Base, StackRecord {
   readonly kind: 'stack'
 }

@@ -1,6 +1,6 @@
-// A short form of the two kinds of data plane records that a node gets by the hundreds: the values in a fixed order,
-// without the names of the fields. Names would be half of the bytes, and most of the time that decoding takes. Optional
-// fields, and all that later versions add, keep their names in the last column.
+// A compact encoding for the two kinds of data plane records that a node receives in large numbers: the values in a fixed order, without
+// field names. Names would take half of the bytes and most of the decoding time. Optional fields, and fields that later versions add, keep
+// their names in the last column.
 
 import type { DataPlaneRecord, OverlayEndpoint, Peer } from './data-plane.ts'
 

@@ -12,22 +12,22 @@ export interface RegistryLogin {
 
 const LOGIN_FIELDS = ['username', 'password', 'serveraddress', 'identitytoken', 'registrytoken'] as const
 
-/** Leaves out empty fields, so that no login is `{}`, as from the docker CLI. */
+/** Omits empty fields, so that an empty login is encoded as `{}`, as the docker CLI does. */
 export function encodeLogin(login: RegistryLogin): string {
   const fields = LOGIN_FIELDS.flatMap((name) => (login[name] ? [[name, login[name]]] : []))
   return paddedLogin(Buffer.from(JSON.stringify(Object.fromEntries(fields))).toString('base64url'))
 }
 
 /**
- * The header in the only form that an engine reads; it takes any other form for no login, in silence. Released versions of swarmctl left
- * the padding out, and services still store such headers.
+ * Converts the header to padded base64url. An engine silently treats any other form as no login. Released versions of swarmctl left the
+ * padding out, and services still store such headers.
  */
 export function paddedLogin(header: string): string {
   const urlSafe = header.replaceAll('+', '-').replaceAll('/', '_')
   return urlSafe.padEnd(Math.ceil(urlSafe.length / 4) * 4, '=')
 }
 
-/** Reads the names of fields in any case, as Go does. A header that is not a login gives an empty one. */
+/** Field names are case-insensitive, as in Go. An invalid header gives an empty login. */
 export function decodeLogin(header: string): RegistryLogin {
   try {
     const fields = Object.entries(JSON.parse(Buffer.from(header, 'base64url').toString('utf8')) as object)

@@ -1,5 +1,5 @@
 // Access to the API from other machines, with client certificates from the cluster's CA. A certificate is valid only while the store has
-// its serial number, so no revocation list is needed. Below feature level 9, the store has it in a label of the cluster.
+// its serial number, so no revocation list is needed. Below feature level 9, the serial number is stored in a label of the cluster.
 
 import { parseTime } from '../lib/time/clock.ts'
 import type { UserCertificate, UserRecord } from './rbac/records.ts'
@@ -24,7 +24,7 @@ export function nameProblem(of: 'context' | 'user', name: string): string | unde
   return `${of} name ${JSON.stringify(name)} is invalid, names are validated against regexp "${NAME.source}"`
 }
 
-/** The accesses in the cluster's labels, sorted by name. A label in another format gives no access. */
+/** The users in the cluster's access labels, sorted by name. A malformed label grants no access. */
 export function labelledUsers(labels: Labels | undefined): readonly UserRecord[] {
   return Object.keys(labels ?? {})
     .filter(isAccessLabel)
@@ -47,8 +47,8 @@ export function withAccess(labels: Labels | undefined, name: string, certificate
 }
 
 /**
- * The labels that a client wants for the cluster, without any access that it adds or changes. So a spec that a program has kept and
- * writes back revives nobody, and nobody extends his own access.
+ * The cluster labels that a client requests, ignoring any access label that it adds or changes. So writing back an old spec cannot restore
+ * a revoked access, and users cannot extend their own access.
  */
 export function withoutNewAccesses(wanted: Labels | undefined, stored: Labels | undefined): Labels {
   return Object.fromEntries(
@@ -116,8 +116,8 @@ export interface GrantedAccessJson extends AccessJson {
   readonly Certificate: string
   /** the root certificates with which clients verify managers, in PEM */
   readonly RootCertificates: string
-  /** The name was unknown, and is an admin now. */
+  /** The user did not exist, and was created as an admin. */
   readonly NewUser?: boolean
-  /** The certificate ends before the default time, because the caller's own does. */
+  /** The certificate expires earlier than the default, because the caller's own certificate does. */
   readonly Shortened?: boolean
 }

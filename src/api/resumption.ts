@@ -1,6 +1,6 @@
-// How a worker's session continues an earlier one. A node's assignments fall into sections: its objects, its peers, and the records of
-// each network. With each update, the leader sends a digest of every section that has changed. The worker keeps the digests in memory and
-// shows them to the next leader, which leaves out the sections whose digest is still right.
+// How a worker resumes a session. A node's assignments are divided into sections: its objects, its peers, and the records of each network.
+// With each update, the leader sends a digest of every section that has changed. The worker keeps the digests in memory and sends them to
+// the next leader, which omits the sections whose digest still matches.
 
 import { hash } from 'node:crypto'
 import type { DataPlaneRecord } from './data-plane.ts'
@@ -13,18 +13,18 @@ export const PEERS = '/peers'
 /** Sections with their digests, which only managers compute. 0 stands for an empty section. */
 export type Digests = readonly (readonly [section: string, digest: number])[]
 
-/** What a worker has when it opens a session. */
+/** The state that a worker already has when it opens a session. */
 export interface Holdings {
   readonly digests: Digests
-  /** `statusDigest` of its tasks, as it knows them */
+  /** `statusDigest` of the worker's tasks, as the worker knows them */
   readonly statuses: number
 }
 
-/** The end of an update, for a worker that has told its holdings. */
+/** Sent at the end of an update, to a worker that has reported its `Holdings`. */
 export interface UpdateSummary {
-  /** of the sections that the update has changed */
+  /** digests of the sections that the update has changed */
   readonly digests: Digests
-  /** In a complete set: the sections that it leaves out, and that the worker keeps as they are. */
+  /** Only in a complete set of assignments: the omitted sections, which the worker keeps unchanged. */
   readonly kept?: readonly string[]
 }
 

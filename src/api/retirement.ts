@@ -1,4 +1,4 @@
-// What keeps a node from leaving its cluster, as managers tell it to the commands that wait: `swarm leave`, `node rm` and a drain.
+// A hold is something that keeps a node from leaving its cluster. Managers report holds to `swarm leave`, `node rm` and a drain.
 
 import type { TransferJson } from './volumes/json.ts'
 
@@ -7,11 +7,11 @@ export interface HoldJson {
   readonly ID: string
   /** such as `volume shop_data` */
   readonly Subject: string
-  /** whether the managers end the hold by themselves */
+  /** whether the managers resolve the hold without the user */
   readonly Passes: boolean
-  /** what happens now, or why nothing does */
+  /** what is happening now, or why nothing is */
   readonly State: string
-  /** what is lost if the node goes now */
+  /** what would be lost if the node left now */
   readonly Loss?: string
   /** commands that end the hold, each with its effect */
   readonly Advice?: readonly string[]
@@ -20,7 +20,7 @@ export interface HoldJson {
   readonly Transfer?: TransferJson
 }
 
-/** The answer of `/swarmd/nodes/{id}/drain`. A drain has ended when nothing holds the node. */
+/** The answer of `/swarmd/nodes/{id}/drain`. The drain is complete when there are no holds. */
 export interface DrainJson {
   readonly Availability: string
   readonly Holds: readonly HoldJson[]
@@ -29,8 +29,8 @@ export interface DrainJson {
 const MAX_LISTED = 10
 
 /**
- * The holds for which a command must not wait any longer. Managers repeat a failed move for ever, so a command waits for one attempt: a
- * failure counts unless it is older than the command.
+ * The holds that a command should stop waiting for. Managers retry a failed move forever, so a command waits for only one attempt. Failures
+ * from before the command began are ignored.
  * @param first the holds when the command began
  */
 export function lastingHolds(holds: readonly HoldJson[], first: readonly HoldJson[]): readonly HoldJson[] {

@@ -1,11 +1,11 @@
-// A secret with the target `env:NAME` becomes the environment variable NAME, and no file. Docker's clients and Compose take any target,
-// and the spec holds only the reference.
+// A secret with the target `env:NAME` becomes the environment variable NAME instead of a file. This works with Docker's clients and
+// Compose, because they accept any target. The spec holds only the reference to the secret.
 
 import { isUtf8 } from 'node:buffer'
 import { LIMITS } from './limits.ts'
 import type { ContainerSpec, SecretReference } from './spec.ts'
 
-/** On a container: the names of its variables that hold secrets, separated by commas. */
+/** Container label: the names of the container's variables that hold secrets, separated by commas. */
 export const SECRET_VARIABLES_LABEL = 'io.swarmctl.secret-variables'
 
 const PREFIX = 'env:'
@@ -21,7 +21,7 @@ export function hasSecretVariables(container: ContainerSpec | undefined): boolea
   return container?.Secrets?.some((reference) => variableOf(reference) !== undefined) === true
 }
 
-/** Why the target, which begins as that of a variable, names none; undefined if it is valid. */
+/** The error for a target that begins with `env:` but has no valid variable name; undefined for any other target. */
 export function variableTargetProblem(reference: SecretReference): string | undefined {
   if (!reference.File?.Name?.startsWith(PREFIX) || variableOf(reference) !== undefined) return undefined
   return `secret ${reference.SecretName}: the target ${JSON.stringify(reference.File.Name)} names no variable: write ${PREFIX}NAME with letters, digits, _, . and -`
@@ -33,7 +33,7 @@ export function variableValue(content: Uint8Array): string {
   return Buffer.from(content.subarray(0, end)).toString()
 }
 
-/** Why the secret's content cannot be the value of the variable; undefined if it can. The text tells nothing of the content. */
+/** Why the secret's content cannot be the value of the variable; undefined if it can. The message never reveals the content. */
 export function variableValueProblem(secretName: string, variable: string, content: Uint8Array): string | undefined {
   const cannot = (why: string): string =>
     `secret ${secretName} cannot be the variable ${variable}: ${why}; give it to the service as a file`

@@ -21,7 +21,7 @@ export function restartMaxDelayMs(labels: Labels | undefined): number {
   return settingValue(SERVICE.restartMaxDelay, labels)
 }
 
-/** Whether a failing health check takes a task out of traffic, in place of ending it. */
+/** Whether a failing health check only stops traffic to a task, instead of ending the task. */
 export function checksReadiness(labels: Labels | undefined): boolean {
   return settingValue(SERVICE.healthCheck, labels) === 'readiness'
 }

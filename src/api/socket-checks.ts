@@ -1,4 +1,4 @@
-// Which tasks get a socket with a role, and what would lead them past it. A task without a role is an admin, so every doubt is a refusal.
+// Which tasks get a role-restricted Docker socket, and which mounts bypass it. A task without a role is an admin, so if in doubt, refuse.
 
 import { posix } from 'node:path'
 import { suggestions } from '../lib/text/suggest.ts'
@@ -10,11 +10,11 @@ const LABELS = [SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL]
 const NAMES = LABELS.map((label) => label.replace('io.swarmctl.', ''))
 const FAMILY = /^(?:task.)?(?:docker.?)?socket[._-]/i
 
-/** The API of a node, at its default paths. */
+/** The default paths of a node's API sockets. */
 const SOCKETS = ['/run/docker.sock', '/run/swarmd/swarmd.sock']
 const SOCKET_PLACES = ['/run/docker.sock', '/run/swarmd', '/var/run']
 
-/** Whether the service's tasks get a socket of their own. An invalid label counts too: that socket then allows nothing. */
+/** Whether the service's tasks get their own restricted socket. An invalid label counts too: the socket then allows nothing. */
 export function hasSocketRole(labels: Labels | undefined): boolean {
   return LABELS.some((label) => labels?.[label] !== undefined)
 }
@@ -24,7 +24,7 @@ export function isSocketMount({ Type, Source = '' }: MountSpec): boolean {
   return Type === 'bind' && SOCKETS.includes(plainPath(Source))
 }
 
-/** The paths of the node that the other mounts show. */
+/** The host paths that the mounts expose, except for the socket mount. */
 export function otherHostPaths(mounts: readonly MountSpec[]): readonly string[] {
   return mounts
     .filter((mount) => !isSocketMount(mount))
@@ -35,7 +35,7 @@ export function otherHostPaths(mounts: readonly MountSpec[]): readonly string[] 
     .filter((path) => path.startsWith('/'))
 }
 
-/** Whether one of two normalized paths is the other, or lies in it. */
+/** Whether two normalized paths are equal, or one contains the other. */
 export function overlaps(a: string, b: string): boolean {
   const within = (inner: string, outer: string): boolean => `${inner}/`.startsWith(outer === '/' ? outer : `${outer}/`)
   return within(a, b) || within(b, a)
@@ -45,13 +45,13 @@ export function bypassText(path: string): string {
   return `the mount of ${path} would give the task a socket without its role: remove it, or bind a narrower path`
 }
 
-/** Why the role would not do what the author of the spec expects; undefined if it would, or if he wants none. */
+/** Why the socket role would not work as the spec's author expects; undefined if it would, or if the spec asks for no role. */
 export function socketRoleProblem(
   { Labels = {}, TaskTemplate }: ServiceSpec,
   before?: ServiceSpec,
 ): string | undefined {
   const { Labels: ofContainers = {}, Mounts = [] } = TaskTemplate?.ContainerSpec ?? {}
-  // A label that another version has stored blocks no update.
+  // Labels that are already stored, possibly by another version, do not block an update.
   const meant = (labels: Labels, stored: Labels = {}): readonly string[] =>
     Object.keys(labels).filter((label) => !Object.hasOwn(stored, label) && meansRole(label))
   const misplaced = meant(ofContainers, before?.TaskTemplate?.ContainerSpec?.Labels).find(

@@ -314,7 +314,7 @@ export interface NodeDescription {
   readonly ApiAddress?: string
   /** Why this manager could not write its last scheduled backup; undefined if there is no problem. */
   readonly BackupProblem?: string
-  /** With autolock: the folders that were set aside and still have unsealed keys, as a text for users. */
+  /** With autolock: the quarantined folders that still contain unencrypted keys, as text for users. */
   readonly ClearKeys?: string
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
@@ -405,9 +405,9 @@ export interface NetworkSpec extends Annotations {
 
 /** The state of a node's proxy, in the node's description. */
 export interface ProxyReport {
-  /** the thumbprint in the configuration that the proxy has loaded */
+  /** the ACME account thumbprint in the configuration that the proxy has loaded */
   readonly Thumbprint: string
   readonly Problem: string
-  /** false with Caddy 2.6; missing below feature level 8 */
+  /** whether the proxy supports all route steps: false with Caddy 2.6; missing below feature level 8 */
   readonly HasAllSteps?: boolean
 }

@@ -80,13 +80,13 @@ export interface PlannedAction {
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
-  /** for services: the release runs the job again, or repeats an unchanged service's update that has failed */
+  /** for services: the release runs the job again, or retries the failed update of an unchanged service */
   readonly Again?: 'job' | 'retry'
-  /** for services: the release leaves it as it is until these services have their new versions */
+  /** for services: the release does not change this service until the listed services are updated */
   readonly WaitsFor?: readonly string[]
-  /** for services: the `pre_start` steps that the release runs first, each as its own image and its command */
+  /** for services: the `pre_start` steps that the release runs first, each as its image (if it has its own) and its command */
   readonly PreStart?: readonly string[]
-  /** for services that a release removes: `last`, or what another service needs of it, as a text such as "port 80/tcp" */
+  /** for removed services: `last`, or removed `Before` another service that needs what it `Frees`, such as "port 80/tcp" */
   readonly Goes?: 'last' | { readonly Before: string; readonly Frees: string }
   /** for services: values that the files do not set, and that the service therefore keeps */
   readonly Kept?: {
@@ -104,20 +104,18 @@ export interface StackPlan {
   readonly StoreVersion?: number
   /** undefined if the cluster would deploy without a release */
   readonly Release?: {
-    /** as in the answer to the deployment */
+    /** the outcome that the deployment would return */
     readonly Outcome: ReleaseAnswer['Outcome']
     /** the number of the release that runs now */
     readonly Running?: number
   }
-  /**
-   * The ids for `DeployRequest.CleanUp`. undefined if the client must create and remove networks, secrets and configs itself.
-   */
+  /** Ids of the objects to remove (`DeployRequest.CleanUp`). undefined if the client itself must manage networks, secrets and configs. */
   readonly Surplus?: readonly string[]
   /** in the order of execution */
   readonly Actions: readonly PlannedAction[]
   /** references of services to missing objects: `service st_web: secret not found: x` */
   readonly Missing: readonly string[]
-  /** about labels without effect: `service st_web: label … has no effect` */
+  /** warnings about labels without effect: `service st_web: label … has no effect` */
   readonly Warnings?: readonly string[]
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */
   readonly Base: readonly BaseObject[]

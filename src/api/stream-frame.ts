@@ -1,13 +1,13 @@
-// Encodes the frames of `/bulk` connections. Data frames bypass the general codec, because each of its copies is a new buffer, and
-// collecting these buffers took half of a manager's processor time while it passed a volume on.
+// Encodes the frames of `/bulk` connections. Data frames bypass the general codec, because it allocates a new buffer for each copy, and
+// garbage collection of these buffers would take half of a manager's CPU time while it relays a volume.
 
 import { decode, encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type StreamFrame } from './dispatcher.ts'
 
-/** MessagePack's type for bytes with a length of 32 bits */
+/** MessagePack's type byte for binary data with a 32-bit length */
 const BIN_32 = 0xc6
-/** A data frame up to the length of its data. The encoded 0 is one byte, which makes way for the type. */
+/** The bytes of a data frame before the data's length. The placeholder 0 encodes as one byte, which is replaced by the type byte. */
 const DATA_PREFIX = Buffer.from([
   ...encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'data', data: 0 }]).slice(0, -1),
   BIN_32,
@@ -17,7 +17,7 @@ const DATA_AT = DATA_PREFIX.length + 4
 export function encodeFrame(frame: StreamFrame): Uint8Array {
   if (frame.kind !== 'data') return encode([DISPATCHER_PROTOCOL_VERSION, frame])
   const { buffer, byteOffset, length } = frame.data
-  // Data that is passed on still lies behind the header with which it arrived.
+  // Relayed data is still preceded in its buffer by the header that it arrived with, so the frame can be reused without a copy.
   const arrived = byteOffset >= DATA_AT ? Buffer.from(buffer, byteOffset - DATA_AT, DATA_AT + length) : undefined
   if (arrived && isDataFrame(arrived)) return arrived
   const bytes = Buffer.allocUnsafe(DATA_AT + length)

@@ -66,7 +66,7 @@ export class Tunnel extends Duplex {
       this.#pump()
     } else if (frame.kind === 'data') {
       this.#takenBytes += frame.data.byteLength
-      // TLS has delivered it in pieces, which the WebSocket has joined.
+      // Counted twice: TLS allocated the data in pieces, and the WebSocket allocated it again to join them.
       this.#garbage.count(2 * frame.data.byteLength)
       this.push(frame.data)
     } else if (frame.kind === 'note') {
@@ -83,7 +83,7 @@ export class Tunnel extends Duplex {
     this.#try({ kind: 'note', note })
   }
 
-  /** One caller at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
+  /** Only one call may be pending at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
   async nextNote(): Promise<CommandNote> {
     while (this.#notes.length === 0) {
       if (this.destroyed || this.#isLost) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')
@@ -112,7 +112,7 @@ export class Tunnel extends Duplex {
 
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error | null) => void): void {
     const all = chunks.map(({ chunk }) => chunk)
-    // Small chunks share a frame. Large ones are not worth a copy.
+    // Small chunks are joined into one frame. For large chunks, the copy would cost more than it saves.
     this.#waiting = { rest: this.writableLength < all.length * SMALL_BYTES ? [Buffer.concat(all)] : all, done }
     this.#pump()
   }
@@ -145,7 +145,7 @@ export class Tunnel extends Duplex {
       const data = chunk.subarray(0, Math.min(FRAME_BYTES_MAX, this.#creditBytes))
       if (data.length < chunk.length) waiting.rest.unshift(chunk.subarray(data.length))
       this.#creditBytes -= data.length
-      this.#garbage.count(2 * data.length) // the frame is a copy
+      this.#garbage.count(2 * data.length) // counted twice, because encoding the frame copies the data
       if (data.length > 0 && !this.#try({ kind: 'data', data })) return
     }
     if (!waiting || waiting.rest.length > 0) return

@@ -1,5 +1,5 @@
-// When swarmd stops, nobody knows yet whether it only restarts or its machine shuts down. So it leaves a witness: swarmd-net watches the
-// engine and the containers, and reports to the leader on a `/session` connection that has no `hello`.
+// When swarmd stops, it is not yet known whether it only restarts or its machine shuts down. So swarmd-net acts as a witness: it watches
+// the engine and the containers, and reports to the leader on a `/session` connection that has no `hello`.
 
 import type { ManagerAddress } from './dispatcher.ts'
 
@@ -16,7 +16,7 @@ export interface WatchedContainer {
 }
 
 export interface WitnessOrder {
-  /** the leader first; empty if no other manager can lead meanwhile */
+  /** the managers to report to, the leader first; empty if no other manager can lead while this node is stopped */
   readonly managers: readonly ManagerAddress[]
   readonly heartbeatMs: number
   readonly containers: readonly WatchedContainer[]
@@ -26,9 +26,9 @@ export interface WitnessOrder {
 export type WitnessReport =
   | {
       readonly state: 'running'
-      /** the rest of PLANNED_STOP_MS */
+      /** the time that is left of PLANNED_STOP_MS */
       readonly graceMs: number
-      /** The machine is gone if the witness is silent for this time. */
+      /** The leader considers the machine gone if the witness is silent for this long. */
       readonly silenceMs: number
     }
   /** The containers have ended or are about to. */

@@ -1,4 +1,4 @@
-// What a task needs of its worker's version. An older worker would run the task without it, and say nothing.
+// The features that a task requires of its worker. An older worker would silently run the task without them.
 
 import { LEVELS } from './feature-levels.ts'
 import { taskHookLabel } from './hooks/task-hooks.ts'
@@ -11,11 +11,11 @@ import { hasSocketRole } from './socket-checks.ts'
 
 export interface WorkerNeed {
   readonly level: number
-  /** a label, or the feature in words */
+  /** the label or feature that needs the level, for messages */
   readonly what: string
 }
 
-/** The need with the highest level; undefined if every worker can run the task. */
+/** The requirement with the highest feature level; undefined if every worker can run the task. */
 export function workerNeed({
   spec,
   serviceLabels,

@@ -1,4 +1,4 @@
-// Counts how often the tasks of a slot have failed in a row. A series outlasts updates, drains and lost nodes: only a task that runs ends it.
+// Counts the consecutive failures of a slot's tasks. Only a successful task resets the count; updates, drains and lost nodes do not.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import { specsEqual } from '../spec-equality.ts'
@@ -7,7 +7,7 @@ import { hasExited, type SlotTask, startMs } from './slot-task.ts'
 
 export interface FailureSeries<T extends SlotTask> {
   readonly times: number
-  /** how many of them have had the spec of the slot's current task */
+  /** how many of the failed tasks had the same spec as the slot's current task */
   readonly timesWithSpec: number
   /** the last failed task; undefined if the history of tasks no longer has it */
   readonly last: T | undefined
@@ -20,7 +20,7 @@ export interface FailureSeries<T extends SlotTask> {
 
 /** This many failures in a row are a crash loop. */
 export const FAILURES_IN_A_LOOP = 3
-/** A task that fails after a longer life begins a new series. */
+/** A task that fails after running longer than this begins a new series. */
 export const SHORT_LIFE_MS = 10 * 60_000
 /** A task that has run for this long has recovered from quick failures. */
 export const RECOVERY_MS = 60_000
@@ -35,9 +35,9 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
   for (const [at, task] of tasks.entries()) {
     const next = tasks[at + 1]
     if (!next && !hasExited(task)) break
-    // The creation of its successor stands for the end of a task.
+    // The successor's creation time is used as the task's end time.
     const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))
-    // The first round over the nodes is one attempt. Later rejections all count, so that the number never falls.
+    // Rejections during the first pass over the nodes count as one failure. Later rejections all count, so the count never falls.
     if (task.isRetriedElsewhere && !series) continue
     if (isFailure(task, next, lifeMs)) series = extended(series, task, next, lifeMs)
     else if (series && hasEndedSeries(series, task, lifeMs)) series = undefined
@@ -46,13 +46,13 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
   return series && isOfOtherSpec ? { ...series, timesWithSpec: 0 } : series
 }
 
-/** How long after its start a running task has ended the series. */
+/** How long a task must run to end the series of failures. */
 export function recoveryMs({ last, longestLifeMs, how }: FailureSeries<SlotTask>, task: SlotTask): number {
   if (how === 'rejected') return 0
   const outlivedMs = 2 * longestLifeMs
   if (!last || specsEqual(last.spec, task.spec)) return Math.max(RECOVERY_MS, outlivedMs)
   const isOnlyForced = specsEqual({ ...last.spec, ForceUpdate: 0 }, { ...task.spec, ForceUpdate: 0 })
-  // A changed spec is probably the remedy. If its task fails too, the series goes on.
+  // A changed spec probably fixes the failure. If the new task fails too, the series continues.
   return isOnlyForced ? outlivedMs : 0
 }
 
@@ -61,7 +61,7 @@ export function isEndedByNode({ status }: SlotTask): boolean {
   return status.cause?.EndedByNode === true || isMisplaced(status)
 }
 
-/** Whether a task that has ended or was told to stop has, as far as its record shows, not served at its end. */
+/** Whether the status of an ended or stopping task shows that the task was not serving at the end. */
 export function wasDown({ nodeId, status }: SlotTask): boolean {
   return (
     nodeId === '' ||
@@ -70,7 +70,7 @@ export function wasDown({ nodeId, status }: SlotTask): boolean {
   )
 }
 
-/** The restart supervisor counts failures too, which matters when the history has lost the tasks. */
+/** Starts a series from the restart supervisor's failure count, which covers tasks that were deleted from the task history. */
 function forgottenSeries<T extends SlotTask>({ failures = 0, meta }: T): FailureSeries<T> | undefined {
   if (failures === 0) return undefined
   return {
@@ -86,7 +86,7 @@ function forgottenSeries<T extends SlotTask>({ failures = 0, meta }: T): Failure
 function isFailure(task: SlotTask, next: SlotTask | undefined, lifeMs: number): boolean {
   if (!hasExited(task) || isEndedByNode(task) || followsLostNode(next?.origin)) return false
   if (task.status.state !== 'complete') return true
-  // A program that exits with 0 after a minute, or with a long restart delay, is meant to run now and then.
+  // A program that exits with 0 after a minute or more, or that has a long restart delay, is meant to run periodically.
   const { Condition, Delay = DEFAULT_DELAY_NS } = task.spec.RestartPolicy ?? {}
   const isRestarted = (Condition || 'any') === 'any' && task.desiredState !== 'complete'
   return isRestarted && Delay / 1e6 < RECOVERY_MS && lifeMs < RECOVERY_MS
@@ -102,7 +102,7 @@ function extended<T extends SlotTask>(
   const how = state === 'rejected' ? 'rejected' : state === 'complete' ? 'exit-0' : 'error'
   const isRemedy = series?.last !== undefined && (series.how === 'rejected' || !specsEqual(series.last.spec, task.spec))
   const hasLasted = lifeMs > (isRemedy ? Math.max(RECOVERY_MS, 2 * series.longestLifeMs) : SHORT_LIFE_MS)
-  // A task that has spent its long life on its start still has the supervisor's count.
+  // A long-lived task that still has a failure count spent that time starting, so the series continues.
   const before = hasLasted && !task.failures ? undefined : series
   const hasSameSpec = before && (!before.last || specsEqual(before.last.spec, task.spec))
   return {
@@ -115,7 +115,7 @@ function extended<T extends SlotTask>(
   }
 }
 
-/** @param task has ended without a failure */
+/** @param task a task that has ended without a failure */
 function hasEndedSeries(series: FailureSeries<SlotTask>, task: SlotTask, lifeMs: number): boolean {
   if (task.status.state === 'complete' && !isEndedByNode(task)) return true
   return !task.failures && !wasDown(task) && lifeMs > recoveryMs(series, task)

@@ -1,5 +1,5 @@
-// The one place that reads facts from messages. Docker and older versions of swarmd give only the message, so each function takes the typed
-// field if there is one. The patterns describe what released programs write, and must not follow a change of our wording.
+// The only module that parses message texts. Docker and older versions of swarmd send only a message, so each function prefers the typed
+// field and falls back to the text. The patterns match what released programs write: do not update them when our wording changes.
 
 import type { ServiceJson } from '../docker-json.ts'
 import type { TaskOrigin, TaskStatus, UpdateProgress } from '../objects.ts'
@@ -12,7 +12,7 @@ export interface UpdateWait {
   readonly reason: string
 }
 
-/** @param status of a pending task with an error */
+/** @param status the status of a pending task that has an error */
 export function schedulerWait({ wait, error }: Pick<TaskStatus, 'wait' | 'error'>): TaskWait {
   if (wait) return wait
   if (error.startsWith('waiting for service ')) return { For: 'services', Services: servicesIn(error) }
@@ -20,7 +20,7 @@ export function schedulerWait({ wait, error }: Pick<TaskStatus, 'wait' | 'error'
   return { For: error.startsWith('waiting for ') ? 'volume' : 'node' }
 }
 
-/** undefined if the update does not hold */
+/** What the service's update waits for; undefined if it is not waiting. */
 export function updateWait({ UpdateStatus, UpdateWaitsFor }: ServiceJson): UpdateWait | undefined {
   const { Message = '' } = UpdateStatus ?? {}
   const reason = /^(?:update|rollback) waits: (.+)$/s.exec(Message)?.[1]
@@ -34,7 +34,7 @@ export function followsLostNode(origin: TaskOrigin | undefined): boolean {
   return origin?.kind === 'restart' && origin.detail?.startsWith('node ') === true
 }
 
-/** The error of a predecessor that the history of tasks no longer has. */
+/** The error of the task's predecessor, for when the predecessor has been deleted from the task history. */
 export function predecessorError(origin: TaskOrigin | undefined): string {
   return (origin?.detail ?? '').replace(/^task \w+ \w+: /, '')
 }
@@ -50,7 +50,7 @@ export function wasNeverHealthy({ state, message, error, cause }: Pick<TaskStatu
   return cause?.HealthCheck?.NeverPassed ?? (message === 'starting' && error.includes('unhealthy container'))
 }
 
-/** Whether the release's timeout has ended the step. */
+/** Whether the step failed because the release timed out. */
 export function hasTimedOut({ TimedOut, Reason = '' }: ReleaseStepJson): boolean {
   return TimedOut ?? Reason.startsWith('not converged after ')
 }

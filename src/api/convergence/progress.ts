@@ -39,7 +39,7 @@ export interface ProgressLine {
   /** The unit of `current` and `total`; undefined: bytes. */
   readonly units?: string
   readonly hideCounts?: boolean
-  /** true: a pipe gets this line too. Other lines with a progress bar are only shown on a terminal. */
+  /** true: the line is also printed if the output is a pipe. Other lines with a progress bar are only shown on a terminal. */
   readonly summary?: boolean
 }
 

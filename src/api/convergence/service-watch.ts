@@ -37,17 +37,17 @@ const PLACEMENT_TIMEOUT_MS = 30_000
 const DEFAULT_GRACE_NS = 10e9
 /** A new global service gets its first task within this time. If it has no task then, no node fits. */
 const FIRST_TASKS_MS = 2_000
-/** The managers end a crash loop at a moment that a reader cannot foresee exactly. */
+/** The shortest remaining wait that is reported, because a client cannot predict exactly when the managers end a crash loop. */
 const LEAST_TRIAL_MS = 250
 
 export interface Reading {
   readonly service: ServiceJson
   /** Only the tasks that match the service's current spec. */
   readonly tasks: readonly TaskJson[]
-  /** The service's other tasks, as of any moment since its spec has changed. */
+  /** The service's other tasks. They may have been read at any time since the spec changed. */
   readonly outdated?: readonly TaskJson[] | undefined
   readonly nodes: readonly NodeJson[]
-  /** The reader's wall time. Without it, or if it is behind, the newest time in the tasks stands for it. */
+  /** The caller's wall time. If it is absent or earlier than the newest timestamp in the tasks, that timestamp is used. */
   readonly wallMs?: number
   /** By name: whether the command still waits for another service of the same stack. */
   readonly isAwaited?: ReadonlyMap<string, boolean>
@@ -83,9 +83,9 @@ export interface WatchOptions {
   readonly rollbackWanted?: boolean
   /** The caller has its own timeout, so this class does not limit the wait. */
   readonly hasDeadline?: boolean
-  /** The caller awaits a migration until it has ended, so one that is no longer awaited will not complete. */
+  /** The caller waits for each migration to end, so a migration that is no longer awaited will never complete. */
   readonly awaitsCompletions?: boolean
-  /** The caller looks only once, so a task that runs after one or two failures need not outlive them. */
+  /** The caller checks only once, so a task that runs after one or two failures counts without having to stay up for a while. */
   readonly isGlance?: boolean
 }
 
@@ -99,9 +99,9 @@ export class ServiceWatch {
   #tracker: ProgressTracker | undefined
   #spec: ServiceSpec | undefined
   #before: ReadonlySet<string> = new Set()
-  /** All tasks of the first reading with the present spec. */
+  /** Ids of the tasks in the first reading that had the current spec. */
   #first: ReadonlySet<string> = new Set()
-  /** Ended tasks, including those that the cluster has deleted since. */
+  /** Ended tasks, including those that the cluster has since deleted. */
   #ended: readonly TaskJson[] = []
   #convergedAtMs: number | undefined
   #unplacedSinceMs: number | undefined
@@ -113,7 +113,7 @@ export class ServiceWatch {
   #hint: string | undefined
   /** Tasks that were seen running in a crash loop. */
   readonly #onTrial = new Set<string>()
-  /** The managers' wall time, less the caller's time. */
+  /** The managers' wall time minus the caller's time. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
   readonly #noProgress = new NoProgressTimer()
 
@@ -128,7 +128,7 @@ export class ServiceWatch {
     const { State: state, Message: message = '' } = service.UpdateStatus ?? {}
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)
-    // The tasks of an earlier attempt at the same spec say nothing about an update that is yet to begin.
+    // Until the update begins, ignore the tasks of an earlier attempt with the same spec.
     const counts = (task: TaskJson): boolean => isNew(task) || !awaitsUpdate(service) || hasDoneItsWork(task, reading)
     const tasks = this.#remember(reading).filter(counts)
     const troubled = lastTroubled(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks)
@@ -170,7 +170,7 @@ export class ServiceWatch {
     return Math.max(wallMs, nowMs + this.#wallOffsetMs)
   }
 
-  /** Ends a wait whose cause nobody reports. undefined: it goes on. */
+  /** Fails the wait if nothing has changed for too long, even if no error was reported. undefined: keep waiting. */
   #stalled({ service, tasks, nodes, isAwaited }: Reading, stage: Stage, nowMs: number): Stage | undefined {
     const states = tasks.map(({ ID, DesiredState, Status }) => `${ID} ${DesiredState} ${Status.State}`).sort()
     const awaited = tasks
@@ -184,7 +184,7 @@ export class ServiceWatch {
     if (!isOpen || awaited || this.#options.hasDeadline || this.#unplacedSinceMs !== undefined) return undefined
     const down = new Set(nodes.filter(({ Status }) => Status?.State === 'down').map(({ ID }) => ID))
     const live = tasks.filter((task) => isLive(task) && !hasEnded(task) && !down.has(task.NodeID ?? ''))
-    // A job works as long as it needs.
+    // A running job has no time limit.
     if (service.JobStatus && live.some(({ Status }) => Status.State === 'running')) return undefined
     const held = updateWait(service)
     const isStarting = held !== undefined || live.some(({ Status }) => Status.State !== 'running')
@@ -224,10 +224,10 @@ export class ServiceWatch {
     return [...tasks, ...this.#ended.filter(({ ID }) => !known.has(ID))]
   }
 
-  /** A failure from before the wait does not end it, because its cause may be gone. */
+  /** Failures from before the wait began do not fail the wait, because their cause may be gone. */
   #failed(service: ServiceJson, { slots }: Step): Stage | undefined {
     const ref = service.Spec.Name ?? service.ID
-    // A slot that a scale has removed may still have failed tasks in its history.
+    // A slot that was removed by scaling down may still have failed tasks in its history.
     const replicas = service.Spec.Mode?.Replicated?.Replicas ?? Number.POSITIVE_INFINITY
     const kept = slots.filter(({ kind }) => kind !== 'given-up')
     for (const slot of kept.length >= replicas ? kept : slots) {
@@ -238,7 +238,7 @@ export class ServiceWatch {
       }
       if (!isLooping(service.Spec, slot)) continue
       const { last, timesWithSpec: times } = slot.series
-      // With a short restart delay, each reading may find a task running.
+      // With a short restart delay, each reading may find a task running, so a task that was seen running and then failed counts too.
       const hasFailed = this.#onTrial.delete(last?.id ?? '') || !slot.serving
       if (slot.serving) this.#onTrial.add(slot.serving.id)
       const isOld = last ? this.#before.has(last.id) : this.#first.has(slot.task.id)
@@ -271,7 +271,7 @@ export class ServiceWatch {
     return { kind: 'converged' }
   }
 
-  /** The wall time at which a task that runs after failures of its slot has shown that it lasts; 0 if it need not. */
+  /** The wall time until which a task must stay up because earlier tasks of its slot failed; 0 if it need not. */
   #trialEndMs(spec: ServiceSpec, slot: Slot): number {
     if (isLooping(spec, slot)) return slot.recoversAtMs ?? 0
     const isWorking = slot.ended?.status.state === 'complete' && mayExit(spec)
@@ -345,7 +345,7 @@ function servicesOf(wait: SlotWait | undefined): readonly AwaitedService[] {
 }
 
 function failure(reason: string, hint: string | undefined, next?: string): Stage {
-  // The callers end `next` with a full stop.
+  // Callers append a full stop to `next`.
   const advice = [hint, next].filter(Boolean).join(' ').replace(/\.$/, '')
   return { kind: 'failed', reason, ...(advice && { next: advice }) }
 }
@@ -379,7 +379,7 @@ function graceMs({ Spec }: ServiceJson): number {
   return (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_NS) / 1e6
 }
 
-/** How long the service's own settings can keep all its tasks as they are. */
+/** How long the service's own delays and timeouts can legitimately keep all its tasks unchanged. */
 function plannedPauseMs(service: ServiceJson): number {
   const { Spec: spec, UpdateStatus: status } = service
   const { Delay = 0, Monitor = 0 } =
@@ -395,7 +395,7 @@ function plannedPauseMs(service: ServiceJson): number {
   )
 }
 
-/** Nodes that keep their tasks as they are. */
+/** Lists the nodes that take no new tasks, as text for users. */
 function idleReason(nodes: readonly NodeJson[]): string {
   const idle = nodes.flatMap(({ ID, Description, Spec, Status }) => {
     const state = Status?.State === 'ready' ? Spec.Availability : Status?.State

@@ -1,5 +1,5 @@
-// The one diagnosis: the condition of a slot, from its tasks. Updates, releases, waiting commands, `why`, `status`, notifications, metrics
-// and the page read it. A slot is the place of one replica; in a global service, each node is a slot.
+// Derives the condition of a slot from its tasks. Updates, releases, waiting commands, `why`, `status`, notifications, metrics and the web
+// UI all use this diagnosis. A slot is the place of one replica; in a global service, each node is a slot.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskWait } from '../observe/task-wait.ts'
@@ -13,16 +13,16 @@ export type SlotCondition<T extends SlotTask> = SlotFacts<T> &
   (
     | {
         readonly kind: 'serving'
-        /** Wall time at which the task has outlived those that failed just before it; 0 if none has. */
+        /** Wall time at which the task has run long enough to count as stable after its predecessors' failures; 0 without any. */
         readonly provenAtMs: number
       }
     | { readonly kind: 'starting' }
     | { readonly kind: 'waiting'; readonly wait: SlotWait }
-    /** A crash loop. It lasts through the moments in which a task runs, so that it does not flap. */
+    /** A crash loop. The condition persists while a task runs briefly, so that it does not flap. */
     | {
         readonly kind: 'failing'
         readonly series: FailureSeries<T>
-        /** Wall time at which the loop ends if `task` runs on; undefined if that task does not serve. */
+        /** Wall time at which the crash loop ends if `task` keeps running; undefined if that task is not serving. */
         readonly recoversAtMs: number | undefined
       }
     /** The last task has failed, and the restart policy allows no other. */
@@ -67,12 +67,12 @@ export function slotCondition<T extends SlotTask>(
     return ended.status.state === 'complete' ? { ...facts, kind: 'complete' } : { ...facts, kind: 'given-up', ended }
   if (task.desiredState === 'complete' && task.status.state === 'complete') return { ...facts, kind: 'complete' }
 
-  // A task that a wrong clock has dated would have to prove itself until that date.
+  // A task with a creation time in the future (from a wrong clock) would otherwise not count as stable until that time.
   if (serving === task && parseTime(task.meta.createdAt) > observation.nowMs + MISDATED_MS)
     return { ...facts, kind: 'serving', provenAtMs: 0 }
 
   const all = observation.history ? [...observation.history, ...sorted].sort(oldestFirst) : sorted
-  // Successors that have failed beside a task that serves on have done the slot no harm.
+  // Failed successors do not count against the slot while the older task is still serving.
   const others = serving === task ? all.slice(0, all.indexOf(task)) : all.filter((one) => one !== task)
   const series = failureSeries([...others, task], observation.nowMs)
   if (series && series.times >= FAILURES_IN_A_LOOP) {
@@ -85,7 +85,7 @@ export function slotCondition<T extends SlotTask>(
   return wait ? { ...facts, kind: 'waiting', wait } : { ...facts, kind: 'starting' }
 }
 
-/** What keeps a task from serving, besides the time that its start takes. */
+/** What the task is waiting for, apart from its normal start-up; undefined if nothing. */
 export function taskWait(task: SlotTask, nowMs: number): SlotWait | undefined {
   const { status } = task
   if (!isWanted(task)) return undefined
@@ -104,15 +104,15 @@ export function failureHint(ended: SlotTask | undefined): string | undefined {
 
 function recoveryTimeMs(series: FailureSeries<SlotTask>, task: SlotTask, nowMs: number): number {
   const atMs = startMs(task) + recoveryMs(series, task)
-  // The supervisor resets its count after a minute of running, which a slow start does not shorten.
+  // The restart supervisor resets its count only after a minute in the state `running`. Until then, the crash loop is not over.
   const isCounted = series.how !== 'rejected' && (task.failures ?? 0) >= FAILURES_IN_A_LOOP
   return isCounted ? Math.max(atMs, nowMs + 1) : atMs
 }
 
-/** One failure of another spec, or after a long life, says nothing about this task. */
+/** When the task counts as stable; 0: at once. Failures of long-lived tasks, and a few failures of another spec, are ignored. */
 function proofTimeMs(series: FailureSeries<SlotTask> | undefined, task: SlotTask): number {
   if (!series || series.how === 'rejected' || series.longestLifeMs >= RECOVERY_MS) return 0
-  // A short history (--task-history-limit) does not tell how long the failed tasks have lived.
+  // The failed tasks were deleted (--task-history-limit), so their lifetimes are unknown.
   if (!series.last) return startMs(task) + RECOVERY_MS
   if (series.timesWithSpec === 0 && series.times < FAILURES_IN_A_LOOP) return 0
   return startMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS)

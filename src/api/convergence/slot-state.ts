@@ -17,7 +17,7 @@ export function monitorNs({ UpdateConfig: config }: ServiceSpec): number {
 }
 
 /**
- * Whether the slot's work is done, because its last task has exited with 0. That is no success if the service should always run. It is for
+ * Whether the slot's work is done, because its last task has exited with 0. That counts as success only for
  * - jobs;
  * - services with a restart policy that limits the attempts, or that does not restart a task after exit code 0;
  * - services with a restart delay longer than the monitor period (--update-monitor): they run a command periodically.

@@ -1,4 +1,4 @@
-// What the diagnosis reads of a task. A task of the store has all of it; a task of the API is converted.
+// The fields of a task that slot-condition.ts reads. A stored task has them all; a task from the API must be converted.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { TaskJson } from '../docker-json.ts'
@@ -53,7 +53,7 @@ export function isWanted({ desiredState }: SlotTask): boolean {
   return compareTaskStates(desiredState, 'complete') <= 0
 }
 
-/** Whether the task is prepared beside an old one that has not been told to stop. */
+/** Whether the task is a prepared replacement whose predecessor has not yet been told to stop. */
 export function isBeforeTurn({ followsPredecessor, turnAt }: Pick<Task, 'followsPredecessor' | 'turnAt'>): boolean {
   return followsPredecessor === true && turnAt === undefined
 }
@@ -63,14 +63,14 @@ export function hasExited({ status: { state } }: SlotTask): boolean {
   return state === 'complete' || state === 'failed' || state === 'rejected'
 }
 
-/** The one meaning of "running": clients reach the task. The caller checks that its node is not down. */
+/** The shared definition of "running": clients can reach the task. The caller must check that the task's node is not down. */
 export function serves(task: SlotTask): boolean {
   const { state, error, cause, isNotReady } = task.status
   const isUnhealthy = error !== '' && cause?.HealthCheck !== undefined
   return state === 'running' && isWanted(task) && task.desiredState !== 'ready' && !isNotReady && !isUnhealthy
 }
 
-/** Wall time. Only the managers' times count, because the clocks of workers may be wrong. */
+/** When the task was allowed to start, in wall time. Uses only the managers' timestamps, because workers' clocks may be wrong. */
 export function startMs({ startAfter, turnAt, meta }: SlotTask): number {
   return Math.max(parseTime(startAfter || meta.createdAt), turnAt ? parseTime(turnAt) : 0)
 }
@@ -80,7 +80,7 @@ export function oldestFirst(a: SlotTask, b: SlotTask): number {
   return byIndex || parseTime(a.meta.createdAt) - parseTime(b.meta.createdAt) || a.meta.version - b.meta.version
 }
 
-/** The task's error in one line, led by its cause; empty if it has neither. It quotes a health check's output if the task has that. */
+/** The task's cause and error in one line; empty if it has neither. Includes the output of a failed health check, if any. */
 export function errorLine({ status }: SlotTask): string {
   return withCause(status.error, status.cause, 'with-output').replaceAll('\n', ' ')
 }

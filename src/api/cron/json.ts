@@ -20,7 +20,7 @@ export interface RunJson {
   /** `schedule`, `deployment` or a user */
   readonly By: string
   readonly Due?: string | undefined
-  /** for how many due times the entry stands, if more than one */
+  /** how many due times the entry covers, if more than one */
   readonly Times?: number | undefined
   readonly Started?: string | undefined
   readonly Ended?: string | undefined

@@ -12,7 +12,7 @@ export interface Cronjob {
   readonly ends: boolean
 }
 
-/** undefined if swarm-cronjob would leave the service alone */
+/** undefined if swarm-cronjob would ignore the service */
 export function cronjobOf({ Labels = {}, Mode = {}, TaskTemplate }: ServiceSpec): Cronjob | undefined {
   const schedule = Labels[CRONJOB_SCHEDULE_LABEL]
   if (schedule === undefined || !isTrue(Labels['swarm.cronjob.enable'])) return undefined
@@ -21,7 +21,7 @@ export function cronjobOf({ Labels = {}, Mode = {}, TaskTemplate }: ServiceSpec)
     schedule,
     skipsRunning: isTrue(Labels['swarm.cronjob.skip-running']),
     replicas: /^0*[1-9]\d{0,5}$/.test(replicas) ? Number(replicas) : 1,
-    // swarm-cronjob leaves the replicas of its last run in the spec.
+    // swarm-cronjob leaves the replica count of its last run in the spec, so the count alone does not identify a job.
     ends:
       Mode.Replicated?.Replicas === 0 ||
       TaskTemplate?.RestartPolicy?.Condition === 'none' ||
@@ -36,7 +36,7 @@ export function isCronjobScheduler({ Mode, TaskTemplate }: ServiceSpec): boolean
   )
 }
 
-/** as Go's ParseBool */
+/** Accepts the same values as Go's ParseBool. */
 function isTrue(text = ''): boolean {
   return ['1', 't', 'T', 'true', 'True', 'TRUE'].includes(text)
 }

@@ -1,4 +1,4 @@
-// Reads the JSON in a label that holds hooks. No error repeats a value, because values may be passwords.
+// Parses the JSON in a hook label. Errors never quote a value, because values may be passwords.
 
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
@@ -18,7 +18,7 @@ export function hookObjects(text: string, most: number): readonly JsonObject[] {
   return list
 }
 
-/** The values of all variables in a label with hooks, for removing them from texts. */
+/** The values of all environment variables in a hook label, so that callers can redact them. */
 export function hookValues(text: string): readonly string[] {
   const list = tryJson(text)
   const environments = Array.isArray(list) ? list.filter(isRecord).map(({ environment }) => environment) : []

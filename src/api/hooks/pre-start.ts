@@ -24,7 +24,7 @@ export interface PreStartStep {
   readonly workingDir: string | undefined
   /** NAME=VALUE; they override the service's variables */
   readonly environment: readonly string[]
-  /** true: the worker runs it in each new task. false: the leader runs it once for a release. */
+  /** true: the worker runs the step in each new task. false: the leader runs it once per release. */
   readonly isPerReplica: boolean
   readonly timeoutMs: number
 }
@@ -43,7 +43,7 @@ export interface PreStartJson {
 
 const KEYS = ['command', 'image', 'user', 'privileged', 'working_dir', 'environment', 'per_replica', 'x-timeout']
 
-/** @throws {ValueError} whose text repeats no value of a variable */
+/** @throws {ValueError} whose message never quotes the value of a variable */
 export function parsePreStart(text: string): readonly PreStartStep[] {
   return hookObjects(text, LIMITS.hookSteps).map((object, index) => {
     const fields = new HookFields(object, index + 1, KEYS)

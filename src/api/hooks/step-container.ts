@@ -3,8 +3,8 @@ import type { ContainerSpec, MountSpec } from '../spec.ts'
 import type { PreStartStep } from './pre-start.ts'
 
 /**
- * The container of a `pre_start` step: the service's, with the step's fields and without a health check. As in Compose, the command goes
- * to the image's entrypoint, not to the service's, and a step with an image of its own has that image's user. `privileged` is no field of a container's spec.
+ * The container spec of a `pre_start` step: the service's, with the step's overrides and no health check. As in Compose, the command goes
+ * to the image's entrypoint, and a step with its own image runs as that image's user. A container spec has no `privileged` field.
  */
 export function stepContainer(service: ContainerSpec, step: PreStartStep): ContainerSpec {
   const { Command: _entrypoint, Args: _args, User: user, Env: variables = [], ...shared } = service
@@ -25,7 +25,7 @@ export function stepContainer(service: ContainerSpec, step: PreStartStep): Conta
   }
 }
 
-/** The engine would fill the service's new volume with the files of the step's image. */
+/** Sets NoCopy. Otherwise the engine would fill the service's new volume with the files of the step's image. */
 function unfilled(mount: MountSpec): MountSpec {
   return mount.Type === 'volume' ? { ...mount, VolumeOptions: { ...mount.VolumeOptions, NoCopy: true } } : mount
 }

@@ -24,10 +24,10 @@ export interface CommandHook extends Omit<PreStartStep, 'command' | 'image' | 'i
 export const BEFORE_HOOK_OUTPUT = '; last output: '
 
 const KEYS = ['command', 'user', 'privileged', 'working_dir', 'environment', 'x-timeout']
-/** `[ -f x ] && …` and `{ a; b; }` are commands of a shell. */
+/** Tells JSON from shell commands, which may also begin with a bracket: `[ -f x ] && …`, `{ a; b; }`. */
 const MEANT_AS_JSON = /^\s*(\[\s*[{\]]|\["|\{\s*["}]|$)/
 
-/** @throws {ValueError} whose text repeats no value of a variable */
+/** @throws {ValueError} whose message never quotes the value of a variable */
 export function parseCommandHooks(phase: CommandPhase, text: string): readonly CommandHook[] {
   const { defaultTimeout, longestTimeout } = COMMAND_HOOKS[phase]
   const objects = MEANT_AS_JSON.test(text)
@@ -85,7 +85,7 @@ export function hookTimeMs(labels: Labels | undefined, phases: readonly HookPhas
   return phases.flatMap((phase) => taskHooks(phase, labels)).reduce((sum, { timeoutMs }) => sum + timeoutMs, 0)
 }
 
-/** Whether tasks run the same hooks under both sets of labels. Spelling, and the steps that run once for a release, do not count. */
+/** Whether tasks run the same hooks under both sets of labels. Ignores formatting, and the steps that run once per release. */
 export function sameTaskHooks(a: Labels | undefined, b: Labels | undefined): boolean {
   const textOf = (labels: Labels | undefined): string =>
     JSON.stringify(

@@ -1,4 +1,4 @@
-// Our own labels about who gets in and about headers, and the steps that they become.
+// Converts swarmctl's own labels for access control and headers into route steps.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import type { Header, Route, RouteStep } from '../routes/route.ts'
@@ -23,7 +23,7 @@ export type GivenOptions = {
 }
 
 /**
- * Headers and CORS come before the login: a refusal needs them too, and a browser sends no password with a preflight.
+ * Headers and CORS come before authentication: a refusal needs the headers too, and a CORS preflight carries no password.
  * @throws {ValueError}
  */
 export function accessSteps(given: GivenOptions, scheme: Route['scheme']): readonly RouteStep[] {

@@ -1,37 +1,37 @@
-// The requests that proxies have served, as workers send them and as `GET /swarmd/routes/logs` answers: a line of JSON each.
+// The proxies' access log, as workers send it and as `GET /swarmd/routes/logs` returns it: one line of JSON per request.
 
 import { invalid, itemsOf } from '../routes/route-values.ts'
 
 export interface AccessEntry {
-  /** the end of the answer, in RFC 3339 */
+  /** when the response ended, in RFC 3339 */
   readonly Time: string
   readonly Client: string
   readonly Method: string
-  /** as the client has named it */
+  /** as the client sent it */
   readonly Host: string
   readonly URI: string
   readonly Protocol: string
-  /** 499 if the client has left before the answer */
+  /** 499 if the client disconnected before the response */
   readonly Status: number
-  /** of the answer's body */
+  /** size of the response body */
   readonly Bytes: number
   readonly DurationMs: number
-  /** the URL of the route; empty if the request has found none, or was redirected to HTTPS */
+  /** the URL of the route; empty if no route matched, or the request was redirected to HTTPS */
   readonly Route: string
   readonly Service: string
-  /** who has passed basic authentication */
+  /** the user name from basic authentication */
   readonly User: string
   readonly UserAgent: string
   readonly Referer: string
 }
 
-/** `Problem` names a proxy whose requests are missing. */
+/** A line with `Problem` reports a proxy whose requests are missing from the log. */
 export type AccessLogLine = (AccessEntry & { readonly Node: string }) | { readonly Problem: string }
 
 export type StatusRange = readonly [least: number, most: number]
 
 export interface AccessQuery {
-  /** as routes spell it; empty: all */
+  /** in the form that routes use; empty: all */
   readonly host: string
   /** empty: all */
   readonly service: string
@@ -39,15 +39,15 @@ export interface AccessQuery {
   readonly statuses: readonly StatusRange[]
   /** wall time */
   readonly sinceMs: number
-  /** how many of the past requests; undefined: all */
+  /** number of past requests to return; undefined: all */
   readonly tail: number | undefined
   readonly follow: boolean
 }
 
-/** The status of a request whose client has left before the answer. */
+/** The status of a request whose client disconnected before the response. */
 export const CLIENT_LEFT = 499
 
-/** Worker and leader each keep this many in memory. */
+/** The largest `tail`. The worker and the leader each hold this many entries in memory. */
 export const MAX_TAIL = 10_000
 
 /** Parses `404`, `5xx` and `400-403`, separated by commas. @throws {ValueError} */

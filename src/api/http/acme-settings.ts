@@ -21,10 +21,10 @@ export function clusterDirectory(spec: SwarmSpec | undefined): string | undefine
   return directoryOf(settingValue(PROXY.acme, spec?.Labels))
 }
 
-/** The cluster's external account belongs to the cluster's server, so no other server gets it. */
+/** The cluster's external account (EAB) is valid only at the cluster's ACME server, so it is never sent to another server. */
 export function acmeSettings(spec: SwarmSpec | undefined, directory: string, eab?: string): AcmeSettings {
   const labels = spec?.Labels ?? {}
-  // Stored failures have a digest of these fields, in this order.
+  // Keep the order of these fields: stored failures contain a digest of them.
   return {
     directory,
     email: labels[PROXY.acmeEmail.label],
@@ -34,7 +34,7 @@ export function acmeSettings(spec: SwarmSpec | undefined, directory: string, eab
   }
 }
 
-/** Whether browsers distrust the server's certificates. ACME does not tell, but the URLs of the public CAs do. */
+/** Whether this is a staging server, whose certificates browsers distrust. ACME does not say so, but the URLs of public CAs do. */
 export function isStaging(directory: string): boolean {
   return /\bstaging\b|\.test-api\./i.test(directory)
 }

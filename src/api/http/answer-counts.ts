@@ -1,4 +1,4 @@
-// How many answers of a service's tasks were errors, as a proxy's node tells the leader on a node stream: a line of JSON each second.
+// Counts of a service's responses and errors. A proxy's node sends them to the leader on a node stream, one JSON line per second.
 
 export interface AnswerQuery {
   readonly service: string
@@ -10,7 +10,7 @@ export interface AnswerQuery {
 
 export interface Answers {
   readonly requests: number
-  /** those with a status of 5xx */
+  /** requests that got a 5xx status */
   readonly errors: number
 }
 
@@ -24,7 +24,7 @@ export function sumOf(a: Answers, b: Answers): Answers {
   return { requests: a.requests + b.requests, errors: a.errors + b.errors }
 }
 
-/** What a task's ingress address and its `backendAddress` have in common; either may be followed by a port or a prefix length. */
+/** The last three bytes, which a task's ingress address and its `backendAddress` share. A port or prefix length is ignored. */
 export function addressKey(address: string): string | undefined {
   return /^\d{1,3}\.(\d{1,3}\.\d{1,3}\.\d{1,3})\b/.exec(address)?.[1]
 }

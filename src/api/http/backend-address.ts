@@ -4,7 +4,7 @@
 /** `proxy`: the cluster's HTTP proxy; `backend`: a service with routes, whose tasks the proxy may reach. */
 export type HttpRole = 'proxy' | 'backend'
 
-/** After a service's id, this suffix gives the DNS name of the virtual addresses of its serving tasks. */
+/** A service's id plus this suffix is the DNS name that resolves to the virtual addresses of its serving tasks. */
 export const BACKEND_SUFFIX = '.backends.swarmctl'
 
 /**

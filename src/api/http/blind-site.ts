@@ -1,9 +1,9 @@
-// What is left of a site for a proxy that cannot find the client behind a front: that of an older worker, or Caddy 2.6.
+// Adapts a site for a proxy that cannot see the client's address behind an upstream proxy (an older worker, or Caddy 2.6).
 
 import { UNAVAILABLE } from '../routes/route.ts'
 import type { Site } from './site.ts'
 
-/** A route that allows some addresses answers 503, because it might allow the front, and with it everybody. */
+/** A route with an IP allow list answers 503, because the list might allow the upstream proxy, and so every client. */
 export function blindSite(site: Site): Site {
   const routes = site.routes.map((route) =>
     route.steps.some(({ kind }) => kind === 'allow') ? { ...route, steps: [UNAVAILABLE] } : route,

@@ -1,11 +1,11 @@
-// What is left of a site for a proxy that knows only the first steps: that of an older worker, or Caddy 2.6. A route
-// goes without what only adorns it, and answers 503 if it would lose a guard or lead to another place.
+// Adapts a site for a proxy that supports only the basic route steps (an older worker, or Caddy 2.6). Cosmetic steps are dropped. A route
+// answers 503 if it would lose an access check or send requests to the wrong place.
 
 import { isGuard, type Step, UNAVAILABLE } from '../routes/route.ts'
 import type { Backend, Site, SiteRoute } from './site.ts'
 
 export function olderSite(site: Site): Site {
-  // The requests of a route that is left out go to a wider one, past its guards.
+  // Routes with conditions are dropped, so their requests would match a broader route and bypass their access checks.
   const exposed = site.routes.filter(
     ({ when, steps }) => when && steps.some((step) => isGuard(step) || step.kind === 'unavailable'),
   )
@@ -19,7 +19,7 @@ export function olderSite(site: Site): Site {
   return { ...site, routes }
 }
 
-/** What an older proxy does with a route, as text for users; undefined if it serves all of it. */
+/** What an older proxy does with a route, as text for users; undefined if it supports the whole route. */
 export function olderOutcome({
   when,
   steps,

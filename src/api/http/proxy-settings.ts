@@ -5,7 +5,7 @@ import { settingValue } from '../settings/setting.ts'
 import type { SwarmSpec } from '../spec.ts'
 
 export interface ProxySettings {
-  /** ranges whose `clientHeader` and X-Forwarded-Proto count */
+  /** address ranges whose `clientHeader` and X-Forwarded-Proto headers are trusted */
   readonly trustedProxies: readonly string[]
   readonly clientHeader: string
   /** ranges that may begin a connection with the PROXY protocol */
@@ -25,14 +25,14 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings {
 
 export const DEFAULT_PROXY_SETTINGS: ProxySettings = proxySettings(undefined)
 
-/** Whether the address of a connection may be another one than the client's. */
+/** Whether an upstream proxy is configured, so that a connection's source address may not be the client's. */
 export function hasFront({ trustedProxies, proxyProtocolFrom }: ProxySettings): boolean {
   return trustedProxies.length + proxyProtocolFrom.length > 0
 }
 
 export interface HttpSettings {
   readonly isOn: boolean
-  /** undefined unless the user has named one */
+  /** undefined unless the user has chosen an image */
   readonly image: string | undefined
   readonly constraints: readonly string[]
   readonly readsTraefik: boolean

@@ -17,11 +17,11 @@ export interface RouteJson {
 }
 
 export interface RouteErrorsJson {
-  /** a recent status, and about how many of 100 requests get 5xx, on the node where most do */
+  /** a recent status and the approximate percentage of 5xx responses, on the node with the highest percentage */
   readonly Status: number
   readonly Percent: number
   readonly Since: string
-  /** whose proxies answer so */
+  /** the nodes whose proxies report these errors */
   readonly Nodes: readonly string[]
 }
 
@@ -33,6 +33,6 @@ export interface CertificateJson {
   readonly Renews?: string
   /** true while the host waits for a new certificate */
   readonly Due?: boolean
-  /** how many orders have failed in a row */
+  /** how many ACME orders have failed in a row */
   readonly Failures: number
 }

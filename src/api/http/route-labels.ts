@@ -21,11 +21,11 @@ import { accessSteps, type GivenOptions, withoutHsts } from './access-labels.ts'
 
 export const STICKY_COOKIE = 'swarmctl_task'
 
-/** An option `A.B` needs the option `A`, if that is one of these. */
+/** If `A` is in this list, an option `A.B` is valid only together with the option `A`. */
 const MAIN_OPTIONS: readonly string[] = ['basic-auth', 'forward-auth', 'cors']
 const SIDES = ['request', 'response'] as const
 
-/** One invalid label gives no routes at all, because it may be the one that restricts access. */
+/** If any label is invalid, the service gets no routes at all, because that label may be the one that restricts access. */
 export function labelRoutes(labels: Labels = {}): ServiceRoutes {
   return orElse(
     () => {
@@ -120,7 +120,7 @@ function routeOf(address: Address, given: GivenOptions): Route {
     acme: given.acme,
     acmeEab: given['acme.eab'],
   }
-  // Traefik ranks a router by the length of its rule. The same measure lets both kinds of labels share a host.
+  // Traefik ranks a router by the length of its rule. Using the same priority lets our labels and Traefik's share a host.
   const priority = `Host('${host}')${path && ` && PathPrefix('${path}')`}`.length
   return { ...address, match: 'folder', priority, steps, options }
 }

@@ -15,19 +15,19 @@ export interface KeyPair {
 export interface Backend
   extends Pick<RouteOptions, 'sticky' | 'timeoutMs' | 'protocol' | 'proxyProtocol' | 'hidesHost'> {
   readonly serviceId: string
-  /** the service's name, for the access log; an older leader sends none */
+  /** the service's name, for the access log; undefined from older leaders */
   readonly service?: string
   readonly port: number
   /** undefined: the tasks speak plain HTTP */
   readonly tls?: Trust | undefined
-  /** false: answers stay as the task has sent them */
+  /** false: the proxy does not compress responses */
   readonly compress?: boolean | undefined
 }
 
 export interface SiteRoute extends Pick<Route, 'scheme' | 'path' | 'match' | 'when'> {
-  /** the route's name in the access log; an older leader sends none */
+  /** the route's name in the access log; undefined from older leaders */
   readonly url?: string
-  /** true: a later route has other guards, so this one takes only Traefik's spelling of its rule */
+  /** true: a later route has different access checks, so this route matches a request only if Traefik's matching rules do too */
   readonly isStrict?: boolean | undefined
   readonly steps: readonly Step[]
   readonly backend: Backend
@@ -52,6 +52,6 @@ export interface SitesMessage {
   readonly removed: readonly string[]
   /** thumbprint of the ACME account's key, with which the proxy answers challenges; empty without ACME */
   readonly thumbprint: string
-  /** an older leader sends none */
+  /** undefined from older leaders */
   readonly settings?: ProxySettings
 }

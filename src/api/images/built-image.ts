@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 
 export const RESERVED_DOMAIN = 'swarmctl.invalid'
 const BUILT = /^(swarmctl\.invalid\/[a-z0-9_.-]+\/[a-z0-9_.-]+):([0-9a-z]{25}(?:-[0-9a-z]{25})*)$/
-/** Without `__`, which marks the names that `pathPart` has changed. */
+/** Excludes `__`, which marks the names that `pathPart` has rewritten. */
 const PLAIN_PART = /^[a-z0-9]+(?:(?:[._]|-+)[a-z0-9]+)*$/
 const MAX_PART_CHARACTERS = 80
 
@@ -25,12 +25,12 @@ export function builtImageName({ repository, fingerprints }: BuiltImage): string
   return `${repository}:${fingerprints.toSorted().join('-')}`
 }
 
-/** The names of the image's single platforms. The manager that gets a built image keeps it under these. */
+/** One name for each platform of the image. The manager that receives a built image stores it under these names. */
 export function variantNames({ repository, fingerprints }: BuiltImage): readonly string[] {
   return fingerprints.map((one) => builtImageName({ repository, fingerprints: [one] }))
 }
 
-/** `images`, and the names of the single platforms of those that are built. */
+/** `images`, plus the per-platform names of the built images among them. */
 export function withVariantNames(images: readonly string[]): readonly string[] {
   return [...new Set([...images, ...images.flatMap((name) => parseBuiltImage(name) ?? []).flatMap(variantNames)])]
 }
@@ -39,17 +39,17 @@ export function builtRepository(stack: string, service: string): string {
   return `${builtPrefix(stack)}${pathPart(service)}`
 }
 
-/** The beginning of the names of a stack's built images, and of no other stack's. */
+/** The name prefix of a stack's built images. No other stack has the same prefix. */
 export function builtPrefix(stack: string): string {
   return `${RESERVED_DOMAIN}/${pathPart(stack)}/`
 }
 
-/** Whether an engine may find a built image by this name. Its classic store also does so with `docker.io/` in front. */
+/** Whether an engine might resolve this name to a built image. The classic image store also accepts a `docker.io/` prefix. */
 export function mayNameBuiltImage(image: string): boolean {
   return `/${image.toLowerCase()}`.includes(`/${RESERVED_DOMAIN}/`)
 }
 
-/** Stacks and services may have names that images must not have, such as `Shop`. */
+/** Converts a stack or service name, such as `Shop`, into a valid part of an image name. */
 function pathPart(name: string): string {
   if (name.length <= MAX_PART_CHARACTERS && PLAIN_PART.test(name)) return name
   const readable = name.toLowerCase().replace(/[^a-z0-9]/g, '') || 'x'

@@ -1,7 +1,7 @@
-// What the leader tells two nodes to do, so that an image passes between them on a link (api/links/commands.ts). Neither node gets access
-// to the other's engine.
+// The leader's commands that copy an image from one node to another over a link (api/links/commands.ts). Neither node gets access to the
+// other's engine.
 
-/** An ArchivePlan. The receiver applies it too, because it does not trust the sender. */
+/** An ArchivePlan, as JSON. The receiver applies the plan too, because it does not trust the sender. */
 export interface PlanJson {
   readonly paths: readonly string[]
   readonly isBare: boolean

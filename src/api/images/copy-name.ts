@@ -7,9 +7,9 @@ import { RESERVED_DOMAIN } from './built-image.ts'
 const MAX_NAME_CHARACTERS = 40
 
 /**
- * The copy cannot have the image's own name: the classic store gives a digest only to what it has pulled, and a tag would let one node
- * choose the image of other services and of `docker run`. With a single part after the domain, the name belongs to no stack, so no
- * deployer may use it. Engines keep these names, so the recipe must not change.
+ * The copy cannot have the image's own name: the classic image store records a digest only for pulled images, and a tag would let one node
+ * replace the image of other services and of `docker run`. The name has only one part after the domain, so it belongs to no stack and no
+ * deployer may use it. Engines store these names, so the format must not change.
  */
 export function copyName(serviceId: string, image: string): string {
   const last = repositoryOfImage(image).split('/').at(-1) ?? ''

@@ -1,4 +1,4 @@
-// Keeps a service on its digest when the registry cannot be asked. The bare tag would replace all tasks, with an image that no node can pull.
+// Keeps a service on its deployed digest if the registry is down. The bare tag would replace all tasks with an image that no node can pull.
 
 import { pullPolicy } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
@@ -9,8 +9,8 @@ export interface ImageDigests {
 }
 
 /**
- * The spec with the digest and the platforms that the deployed one has for the same name and tag.
- * @returns undefined if there is no such digest, or the spec prefers the images of the nodes
+ * Copies the digest and the platforms from the deployed spec, if it has the same image name and tag.
+ * @returns undefined if there is no such digest, or if the pull policy is not `always`
  */
 export function withDeployedDigest(spec: ServiceSpec, deployed: ServiceSpec | undefined): ServiceSpec | undefined {
   const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate ?? {}
@@ -29,12 +29,12 @@ export function withDeployedDigest(spec: ServiceSpec, deployed: ServiceSpec | un
   }
 }
 
-/** An image that was built or loaded on the manager is in no registry, so whoever names its tag means that image. */
+/** An image that was built or loaded on the manager is in no registry, so its tag refers to that local image. */
 export function isOnlyLocal({ RepoDigests }: ImageDigests): boolean {
   return !RepoDigests?.length
 }
 
-/** @param kept from `withDeployedDigest` */
+/** @param kept the result of `withDeployedDigest` */
 export function keptDigestWarning(kept: ServiceSpec, cause: string): string {
   const [tag, digest] = (kept.TaskTemplate?.ContainerSpec?.Image ?? '').split('@')
   return `image ${tag} could not be accessed on a registry, so it keeps the deployed digest\n${digest}. If the tag has a newer image, deploy again later.\nCause: ${cause}\n`

@@ -1,5 +1,5 @@
-// What an image is, regardless of the store that has it. The classic store names an image by the digest of its configuration, containerd's
-// by the digest of its manifest. Layers and settings are the same in both.
+// Identifies an image independently of the engine's image store. The classic store names an image by the digest of its configuration,
+// containerd's by the digest of its manifest. Layers and settings are the same in both.
 
 import { createHash } from 'node:crypto'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -9,7 +9,7 @@ type Fields = Readonly<Record<string, unknown>>
 /** An image for one platform. */
 export interface ImageContent {
   readonly os: string
-  /** in Go's words; for 32-bit Arm with its version: `arm/v7` */
+  /** Go's name for it; 32-bit Arm includes the version: `arm/v7` */
   readonly architecture: string
   /** DiffIDs, lowest layer first */
   readonly layers: readonly string[]
@@ -50,8 +50,8 @@ export function inspectedContent({ Os, Architecture, Variant, RootFS, Created, C
 }
 
 /**
- * 128 bits of a hash of all that decides what a container of the image does, in 25 characters. It leaves out the time of the build.
- * Stored names contain it, so its recipe must never change.
+ * A 128-bit hash, in 25 characters, of everything that determines how a container of the image behaves. The build time is excluded. Stored
+ * image names contain the hash, so the algorithm must never change.
  */
 export function fingerprint({ os, architecture, layers, config }: ImageContent): string {
   // Without `StartInterval`, which engines before 25 do not show.

@@ -1,4 +1,4 @@
-// The bodies and answers of the requests that bring images to nodes.
+// The bodies of the requests and responses that copy images to nodes.
 
 /** A line of the answer to a push. */
 export interface PushLine {
@@ -13,7 +13,7 @@ export interface PushLine {
 
 /** `GET /swarmd/stacks/{name}/images/platforms` */
 export interface BuildPlatformsJson {
-  /** of the nodes that take tasks, as in `linux/amd64`; the most frequent one first */
+  /** platforms of the nodes that accept tasks, such as `linux/amd64`; the most frequent first */
   readonly Platforms: readonly string[]
 }
 
@@ -24,7 +24,7 @@ export interface ImageOffer {
 }
 
 export interface OfferAnswer {
-  /** Whether the manager has the image by now, so that no upload is needed. */
+  /** Whether the manager already has the image, so that no upload is needed. */
   readonly Present: boolean
   /** how many layers, counted from the lowest, the upload may leave out */
   readonly Common: number
@@ -39,9 +39,9 @@ export const UPLOAD_HEAD = 'image.json'
 export interface UploadHead {
   /** the file of the image's configuration, in base64 */
   readonly Config: string
-  /** The file of each layer, also of those that are left out. A compressed layer has another digest than its DiffID. */
+  /** Describes every layer, including those that the upload omits. A compressed layer's digest differs from its DiffID. */
   readonly Layers: readonly { readonly Digest: string; readonly Size: number }[]
 }
 
-/** The status of a refused upload that may succeed with all layers. */
+/** The HTTP status of a refused upload that may succeed if the client repeats it with all layers. */
 export const LAYERS_MISSING_STATUS = 409

@@ -1,4 +1,4 @@
-// While a service is updated, the nodes of its outdated tasks fetch the new image ahead of their turn.
+// During an update, the nodes of a service's outdated tasks fetch the new image before those tasks are replaced.
 
 import { LEVELS } from '../feature-levels.ts'
 import type { Node, Service, Task } from '../objects.ts'
@@ -18,13 +18,13 @@ export interface WantedImage {
 /** The leader's command to fetch an image. */
 export interface NextImage extends WantedImage {
   readonly specVersion: number
-  /** the task that is to be replaced, by which the node can ask for the image from another node */
+  /** the task that will be replaced; the node names it to request the image from another node */
   readonly taskId: string
-  /** The outdated tasks whose status gets the result. Usually none, because a successor that is `ready` says the same. */
+  /** The outdated tasks in whose status the node reports the result. Usually none, because a `ready` successor implies the result. */
   readonly reportIn: readonly string[]
 }
 
-/** Answers when the node has the image. The new node of a volume gets this command before the volume's tasks stop. */
+/** The node answers when it has the image. When a volume moves, its new node gets this command before the volume's tasks stop. */
 export interface FetchCommand {
   readonly kind: 'fetch-image'
   readonly image: NextImage

@@ -1,5 +1,5 @@
-// Claims: what no two objects may share, such as a name, a port or an address. They follow from the object alone, so the store's index of
-// claims always matches its objects.
+// A claim is something that no two objects may share, such as a name, a port or an address. Claims are computed from the object alone, so
+// the store's index of claims always matches its objects.
 
 import { holdsAddresses, ingressPorts, occupiesNode, portKey } from '../object-facts.ts'
 import type { Network, Node, Release, Service, Task, Volume } from '../objects.ts'
@@ -13,7 +13,7 @@ export type ClaimCode =
   | 'VNI_CONFLICT'
   | 'NODE_NUMBER_CONFLICT'
 
-/** Something that only one object can have, such as a name, with the error for a second object that wants the same. */
+/** One claim, with the error for a second object that requests it. */
 export interface Claim {
   readonly key: string
   readonly code: ClaimCode
@@ -24,12 +24,12 @@ export interface Claim {
 /** The kinds in which no two objects have the same name. */
 export type NamedKind = 'service' | 'network' | 'secret' | 'config' | 'user' | 'stack' | 'channel'
 
-/** Case does not matter in a name, as in Swarm. It does for stacks and users, whose names stand in labels and certificates. */
+/** Names ignore case, as in Swarm. Names of stacks and users are case-sensitive, because they appear in labels and certificates. */
 export function nameKey(kind: NamedKind, name: string): string {
   return `${kind}/${kind === 'stack' || kind === 'user' ? name : name.toLowerCase()}`
 }
 
-/** Unlike other names, those of volumes are unique only on their node, and case matters. */
+/** Unlike other names, volume names are unique only per node, and are case-sensitive. */
 export function volumeKey(nodeId: string, name: string): string {
   return `volume/${nodeId}/${name}`
 }
@@ -50,7 +50,7 @@ function addressOnly(cidr: string): string {
 
 function addressClaim(networkId: string, cidr: string): Claim {
   const address = addressOnly(cidr)
-  // A template would make a tree of its parts, which takes three times the memory of one text.
+  // `join` makes a flat string. V8 keeps a template literal as a tree of its parts, which takes three times the memory.
   return { key: ['address', networkId, address].join('/'), code: 'ADDRESS_CONFLICT', what: `address ${address}` }
 }
 
@@ -75,7 +75,7 @@ export function taskClaims(task: Task): readonly Claim[] {
   return occupiesNode(task) && !task.sharesRoom ? [...addresses, ...hostPortClaims(task)] : addresses
 }
 
-/** A task that shares its slot's room does not hold these claims; the store checks its ports when it is assigned. */
+/** A task that shares resources with its slot's other tasks does not hold these claims; the store checks its ports on assignment. */
 export function hostPortClaims(task: Task): readonly Claim[] {
   return hostPorts(task).map(
     (port): Claim => ({
@@ -123,7 +123,7 @@ export function volumeClaims({ nodeId, spec }: Volume): readonly Claim[] {
   return [{ key: volumeKey(nodeId, spec.Name), code: 'NAME_CONFLICT', what: `volume name '${spec.Name}'` }]
 }
 
-/** Two releases that were made from the same history cannot both be stored. */
+/** Claims the release number, so that only one of two concurrently created releases is stored. */
 export function releaseClaims({ stack, number }: Release): readonly Claim[] {
   return [{ key: `release/${number}/${stack}`, code: 'NAME_CONFLICT', what: `release ${number} of stack '${stack}'` }]
 }

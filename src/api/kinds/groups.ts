@@ -1,5 +1,5 @@
-// Groups: the keys under which the store lists an object, such as all tasks of a node. They follow from the object alone, so an index always
-// matches its objects.
+// A group is an index key under which the store lists objects, such as all tasks of a node. Groups are computed from the object alone, so
+// an index always matches its objects.
 
 import { portKey } from '../object-facts.ts'
 import type { Node, Service, Task, Volume } from '../objects.ts'
@@ -14,7 +14,7 @@ export const MANAGERS = 'managers'
 
 const SLOTS_PER_GROUP = 16
 
-/** the index groups of a node: its host name, and the managers if it is one in any sense */
+/** the index groups of a node: its host name, and MANAGERS if it is a Raft member, or its current or desired role is manager */
 export function nodeGroups({ description, spec, role, manager }: Node): readonly string[] {
   const name = `name/${description.Hostname ?? ''}`
   return manager || role === 'manager' || spec.Role === 'manager' ? [name, MANAGERS] : [name]
@@ -61,7 +61,7 @@ export function taskGroups(task: Task): readonly string[] {
   ]
 }
 
-/** the index groups of a volume: its name, the name that it is kept from, its node, the nodes of its copies, its services and slots */
+/** the index groups of a volume: its name, its original name (KEPT_LABEL), its node, the nodes of its copies, its services and slots */
 export function volumeGroups({ spec, nodeId, copies, slots }: Volume): readonly string[] {
   return [
     `name/${spec.Name}`,

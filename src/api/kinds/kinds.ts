@@ -19,26 +19,26 @@ import { nodeGroups, serviceGroups, taskGroups, volumeGroups } from './groups.ts
 export interface Kind<T> {
   /** The leader stores such objects only from this feature level on. */
   readonly level: number
-  /** The oldest format of log entries, snapshots and backups that may hold such objects. */
+  /** The oldest format version of log entries, snapshots and backups that may contain objects of this kind. */
   readonly format: number
   /** the keys of the indexes that list the object */
   groups(object: T): readonly string[]
-  /** what no other object may have at the same time */
+  /** the unique values (names, ports, addresses) that the object holds */
   claims(object: T): readonly Claim[]
   /** What `docker events` reports: every change, what happens to a volume's data, or the start and end of a release. */
   readonly events: 'none' | 'changes' | 'data' | 'progress'
   /**
-   * The objects never change, no decision depends on their content, and every write creates one. So the store saves the time for sorting
-   * and hashing them: it lists them in the order of their arrival, and the state's hash covers only their versions.
+   * Set if the objects never change, no decision depends on their content, and every write creates one. The store does not sort or hash
+   * such objects: it lists them in order of arrival, and the state's hash covers only their versions.
    */
   readonly isLog?: true
   readonly backup: {
     readonly file: string
-    /** of the file in the archive */
+    /** position of the file in the archive */
     readonly place: number
     /** A line without this field is damaged. */
     readonly field: keyof T & string
-    /** the field is a text, not an object */
+    /** the field is a string, not an object */
     readonly isText?: true
   }
 }
@@ -176,12 +176,12 @@ export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]
 /** A version of swarmd stops at a log entry or snapshot with a format above its own, and refuses such a backup. */
 export const NEWEST_FORMAT: number = Math.max(...OBJECT_KINDS.map((kind) => KINDS[kind].format))
 
-/** The row of an object whose kind is known only at run time. */
+/** The entry in KINDS for an object whose kind is known only at run time. */
 export function kindOf({ kind }: StoreObject): Omit<Kind<StoreObject>, 'backup'> {
   return KINDS[kind]
 }
 
-/** A format only adds kinds. So data gets the oldest format that can hold its objects, and older versions read it if they can. */
+/** A new format only adds kinds. So data is written in the oldest format that can hold it, which older versions may be able to read. */
 export function formatFor(objects: readonly { readonly kind: ObjectKind }[]): number {
   return objects.reduce((format, { kind }) => Math.max(format, KINDS[kind].format), 1)
 }
@@ -192,6 +192,6 @@ export function isKnownFormat(format: unknown): format is number {
 
 /** The whole state, for a snapshot or a backup. */
 export function allObjects(view: { list(kind: ObjectKind): readonly StoreObject[] }): readonly StoreObject[] {
-  // `flatMap` would copy the objects one by one, which takes a large cluster's manager too long without a pause.
+  // `flatMap` would copy the objects one by one, which blocks the event loop for too long in a large cluster.
   return ([] as StoreObject[]).concat(...OBJECT_KINDS.map((kind) => view.list(kind)))
 }

@@ -1,5 +1,5 @@
-// A link is a connection between two nodes that carries the bytes of one transfer, so that they do not pass through the leader. The leader
-// gives both nodes the command `link`, and the link ends with either command. The notes on each command's tunnel:
+// A link is a direct connection between two nodes for one transfer, so that its data does not pass through the leader. The leader sends
+// both nodes the command `link`; the link ends when either command ends. The notes (control messages) on each command's tunnel:
 //
 //   node    listening   it waits for the other node, or says why it cannot
 //   leader  dial        only if the other node listens; both directions are tried at once, because one node may be behind a NAT
@@ -10,7 +10,7 @@
 
 /** The length of `Random.id`. */
 export const TICKET_LENGTH = 25
-/** A port that a firewall drops costs this wait. */
+/** The connect timeout. If a firewall drops the port, a transfer is delayed by this long. */
 export const LINK_DIAL_MS = 2_000
 export const FLOW_EVERY_MS = 2_000
 /** The code of the error if a link fails after it was made. */
@@ -18,7 +18,7 @@ export const LINK_BROKEN = 'LINK_BROKEN'
 
 export interface LinkCommand {
   readonly kind: 'link'
-  /** Names the link. The node accepts one connection that shows this text and has the certificate of `peerId`. */
+  /** Identifies the link. The node accepts one connection that presents this ticket and the certificate of `peerId`. */
   readonly ticket: string
   readonly peerId: string
   readonly port: number
@@ -33,10 +33,10 @@ export type LinkNote =
   | { readonly kind: 'linked' }
   | ({ readonly kind: 'flow' } & Flow)
 
-/** What one end of a link has seen. As in TCP, the end of a direction counts as a byte. */
+/** The byte counts at one end of a link. As in TCP, closing a direction counts as one byte. */
 export interface Flow {
   readonly sentBytes: number
   readonly receivedBytes: number
-  /** All that has arrived was read, so a slow reader is not why nothing more arrives. */
+  /** All received data has been read, so a stall is not caused by a slow reader. */
   readonly isDrained: boolean
 }

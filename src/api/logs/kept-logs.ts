@@ -1,15 +1,15 @@
-// The logs that nodes keep of ended tasks: whose they are, and how the leader asks for them.
+// Nodes keep the logs of ended tasks. This file defines which task a kept log belongs to, and how the leader queries such logs.
 
 import { sees } from '../rbac/rights.ts'
 
-/** What a kept log says about its task, which the store may have forgotten. */
+/** The task that a kept log belongs to. The store may already have deleted that task. */
 export interface LogOrigin {
   readonly taskId: string
   readonly serviceId: string
   readonly serviceName: string
   /** 0 for a global service */
   readonly slot: number
-  /** undefined: none, or not known. Only callers with all stacks see such a log. */
+  /** undefined: no stack, or unknown. Only callers with access to all stacks see such a log. */
   readonly stack?: string | undefined
   readonly jobIteration?: number | undefined
   /** undefined if they are not known */
@@ -17,7 +17,7 @@ export interface LogOrigin {
 }
 
 export type LogSubject =
-  /** a stored service; with `name`, also its predecessors of that name in `stack` */
+  /** a stored service; with `name`, also earlier services of that name in `stack` */
   | { readonly kind: 'service'; readonly id: string; readonly name?: string; readonly stack?: string | undefined }
   | { readonly kind: 'run'; readonly serviceId: string; readonly jobIteration: number }
   /** `text`: a name, or a whole id */
@@ -27,15 +27,15 @@ export type LogSubject =
 
 export interface KeptQuery {
   readonly subject: LogSubject
-  /** the caller's; undefined: all */
+  /** the stacks that the caller may see; undefined: all */
   readonly stacks?: readonly string[] | undefined
-  /** ids of the tasks that the leader reads one by one */
+  /** ids of tasks to leave out, because the leader reads their logs separately */
   readonly except: readonly string[]
 }
 
 /**
- * The frames of a `kept-logs` stream beside its lines, in their order. Each contains JSON. The lines are sorted by time, and have details
- * if the request asks for them.
+ * Stream numbers of the metadata frames in a `kept-logs` stream, in the order in which they are sent. Each frame contains JSON. The log
+ * lines are sorted by time, and have details if the request asks for them.
  */
 export const KEPT_STREAM = {
   /** the LogOrigins of all selected logs */
@@ -55,14 +55,14 @@ export interface DeletedLogsJson {
 }
 
 export const KEPT_LIMITS = {
-  /** Of one task: its last lines, and their size when compressed. */
+  /** Per task: how many of its last lines are kept, and their compressed size. */
   lines: 250_000,
   sizeBytes: 10 * 1024 * 1024,
-  /** On one node. */
+  /** Per node. */
   logs: 10_000,
-  /** A node holds the time of each line of a `tail`. A larger `tail` gets all lines. */
+  /** A node holds the timestamp of each `tail` line in memory. A `tail` above this limit returns all lines. */
   tailLines: 100_000,
-  /** The services whose deletion of logs a node remembers. */
+  /** A node remembers for this many services that their logs were deleted. */
   deletions: 1_000,
 } as const
 

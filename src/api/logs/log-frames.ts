@@ -51,7 +51,7 @@ export class FrameReader {
   }
 }
 
-/** The frames of a stream, in the portions in which they arrive. @throws {Error} if the stream is malformed */
+/** The frames of a stream, in batches as they arrive. @throws {Error} if the stream is malformed */
 export async function* framesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly Frame[]> {
   const reader = new FrameReader()
   for await (const chunk of chunks) {
@@ -88,7 +88,7 @@ export interface LineStyle {
  * says whether the line has the log driver's own details after the timestamp.
  */
 export function lineStyler({ timestamps, details }: LineStyle): (payload: Buffer, hasDetails: boolean) => Buffer {
-  // All lines of a task have the same details, and encoding them costs more than the rest of a line.
+  // Cached, because all lines of a task have the same details, and encoding them costs more than the rest of a line.
   let last: { readonly engines: string; readonly text: string } | undefined
   return (payload, hasDetails) => {
     const [stamp, afterStamp] = splitAtSpace(payload)
@@ -106,12 +106,12 @@ export function timeOfLine(payload: Buffer): number {
   return parseTime(`${seconds}${zone}`) * 1000 + Number(fraction.padEnd(6, '0').slice(0, 6))
 }
 
-/** The timestamp of a worker's line as it stands there; '' if it has none. */
+/** The timestamp of a worker's line as unparsed text; '' if it has none. */
 export function stampOfLine(payload: Buffer): string {
   return STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX))?.[0].trimEnd() ?? ''
 }
 
-/** A timestamp in the form of `since`, with all its digits. */
+/** Converts a timestamp to the format of `LogOptions.since`, without losing precision. */
 export function unixTimeOfStamp(stamp: string): string {
   const [, seconds, fraction = '0', zone] = STAMP.exec(`${stamp} `) ?? []
   return `${parseTime(`${seconds}${zone}`) / 1000}.${fraction}`

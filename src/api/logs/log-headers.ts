@@ -1,10 +1,10 @@
-// What a response with logs says beside its lines.
+// The metadata in a log response.
 
-/** Confirms `grep`. An older swarmd and a Docker Engine ignore that parameter, and send all lines. */
+/** Confirms that `grep` was applied. An older swarmd and a Docker Engine ignore that parameter, and send all lines. */
 export const GREP_HEADER = 'x-swarmd-grep'
 
-/** The nodes whose kept logs an answer to `kept=1` lacks, and why: a URL-encoded text for people. */
+/** In a response to `kept=1`: the nodes whose kept logs are missing, and why. A URL-encoded text for users. */
 export const MISSING_HEADER = 'x-swarmd-missing'
 
-/** The details that replace a look-up of the task, on lines of tasks that are no longer stored. */
+/** Extra details on the lines of tasks that are no longer stored, because a client cannot look those tasks up. */
 export const KEPT_DETAILS = { serviceName: 'swarmctl.service.name', slot: 'swarmctl.task.slot' } as const

@@ -26,7 +26,7 @@ export interface Pattern {
 }
 
 /**
- * RE2 takes time in proportion to the text. JavaScript's own expressions backtrack, so that `(a+)+$` would block a node for years.
+ * Uses RE2, which runs in linear time. JavaScript's expressions backtrack, so `(a+)+$` could block a node for years.
  * @throws {CodedError} INVALID_PARAMETER
  */
 export async function compileGrep({ pattern, ignoreCase }: Grep): Promise<Pattern> {
@@ -44,7 +44,7 @@ export async function compileGrep({ pattern, ignoreCase }: Grep): Promise<Patter
   return compiled
 }
 
-/** All searches of one instance take turns, and leave half of the time to the rest of the process. */
+/** The searches of one instance run in alternating time slices, and use at most half of the process's time. */
 export class LogSearch {
   readonly #clock: Clock
   readonly #mutex = new Mutex()
@@ -66,7 +66,7 @@ export class LogSearch {
   }
 
   /**
-   * The log as `open` gives it, but only the lines that match `options.grep`; `tail` counts these.
+   * Reads the log through `open`, keeping only the lines that match `options.grep`. `tail` counts matching lines.
    * @throws {CodedError} TAIL_TOO_LARGE, and the errors of `open`
    */
   async *read(
@@ -114,7 +114,7 @@ export class LogSearch {
   }
 }
 
-/** Where one read of a log has ended. A second read begins at that time, and so repeats the lines that have it. */
+/** The position at which one read of a log ended. A second read starts at that timestamp, and so repeats the lines with that timestamp. */
 class Seam {
   #stamp = ''
   #repeated = 0

@@ -1,4 +1,4 @@
-// What the store keeps about a notification channel: where messages go, and what the channel was told.
+// What the store keeps about a notification channel: where messages go, and which alerts were sent.
 
 import { LIMITS } from '../limits.ts'
 import type { ProblemKind, ProblemObject, Severity } from '../observe/problems.ts'
@@ -9,24 +9,24 @@ export type ChannelType = (typeof CHANNEL_TYPES)[number]
 export interface ChannelSettings {
   readonly name: string
   readonly type: ChannelType
-  /** A secret, host included: only the request to the receiver may contain it. */
+  /** The whole address is secret, including the host: it may appear only in the request to the receiver. */
   readonly address: string
-  /** what messages call the cluster */
+  /** the cluster's name in messages */
   readonly clusterName: string
   /** empty: all problems, also those that belong to no stack */
   readonly stacks: readonly string[]
-  /** the least severity that is told */
+  /** the lowest severity that is sent */
   readonly severity: Severity
-  /** between two heartbeats; 0 for other types */
+  /** interval between heartbeats; 0 for other channel types */
   readonly periodMs: number
 }
 
 /** All times are wall times, because the next leader reads them. */
 export interface ChannelState {
   readonly alerts: readonly Alert[]
-  /** see manager/notify/pace.ts */
+  /** state of the rate limit; see manager/notify/pace.ts */
   readonly paceMs: number
-  /** when a message last named all open alerts */
+  /** when the last message that listed all open alerts was sent */
   readonly remindedMs: number
   readonly mutedUntilMs: number
   /** undefined before the first attempt */
@@ -35,11 +35,11 @@ export interface ChannelState {
 
 export interface ChannelRecord extends ChannelSettings, ChannelState {}
 
-/** A problem that the channel is told about. It keeps what the message about its end needs, because its object may be gone by then. */
+/** A problem that is reported to the channel. It has all data for the "resolved" message, because the object may be gone by then. */
 export interface Alert {
   /** 16 hex digits, from the problem's key */
   readonly id: string
-  /** `new` and `ended` wait for their delivery. A `new` alert may have arrived although the attempt has failed, so it gets its end too. */
+  /** `new` and `ended` await delivery. A failed delivery may still have arrived, so the end of a `new` alert is sent too. */
   readonly state: 'new' | 'told' | 'ended'
   readonly kind: ProblemKind | 'test'
   readonly severity: Severity
@@ -53,20 +53,20 @@ export interface Alert {
 }
 
 export interface Outcome {
-  /** of the last delivered message; of the first in a row of failures or of heartbeats */
+  /** when the last message was delivered, or when the current series of failures or of heartbeats began */
   readonly atMs: number
-  /** empty after a delivery */
+  /** empty after a successful delivery */
   readonly error: string
-  /** in a row, counted up to LASTING_FAILURES */
+  /** consecutive failures, counted up to LASTING_FAILURES */
   readonly failures: number
   /** from the receiver's Retry-After; 0 without one */
   readonly retryAtMs: number
 }
 
-/** From this many failures in a row on, a channel is a problem itself. */
+/** After this many consecutive failures, the channel itself is reported as a problem. */
 export const LASTING_FAILURES = 5
 
-/** A silence that is longer than anybody can ask for comes from a clock that was wrong. */
+/** A mute that lasts longer than a user can request was set with a wrong clock, and is ignored. */
 export function isMuted({ mutedUntilMs }: Pick<ChannelState, 'mutedUntilMs'>, wallMs: number): boolean {
   return mutedUntilMs > wallMs && mutedUntilMs - wallMs < (LIMITS.muteDays + 1) * 86_400_000
 }

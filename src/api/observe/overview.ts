@@ -1,5 +1,5 @@
-// `GET /swarmd/overview`: nodes, services and tasks in few bytes, as one line of JSON. With `follow=1`, further lines bring the changes.
-// Docker's lists would not do, because each task repeats its spec there, and no event reports its state.
+// `GET /swarmd/overview`: a compact list of nodes, services and tasks, as one line of JSON. With `follow=1`, further lines contain the
+// changes. Docker's lists are unsuitable, because each task repeats its spec there, and no event reports a task's state.
 
 import type { NodeState, TaskState } from '../spec.ts'
 
@@ -8,9 +8,9 @@ export interface OverviewJson {
   readonly Complete: boolean
   readonly Nodes: readonly OverviewNode[]
   readonly Services: readonly OverviewService[]
-  /** those that should run or may still run, without the history */
+  /** tasks that should run or may still be running; ended tasks are left out */
   readonly Tasks: readonly OverviewTask[]
-  /** ids of all three kinds */
+  /** ids of removed nodes, services and tasks */
   readonly Removed: readonly string[]
 }
 
@@ -32,9 +32,9 @@ export interface OverviewService {
   readonly Stack: string
   readonly Mode: 'replicated' | 'global' | 'job'
   readonly Image: string
-  /** slots with a task that serves, as in `status` */
+  /** number of slots with a serving task, as in `swarmctl status` */
   readonly Running: number
-  /** as in `service ls` */
+  /** the desired number of tasks, as in `service ls` */
   readonly Desired: number
   /** only for a job: the tasks of its last run that have succeeded */
   readonly Completed?: number
@@ -57,10 +57,10 @@ export interface OverviewTask {
   readonly Slot: number
   readonly State: TaskState
   readonly DesiredState: TaskState
-  /** the task runs, but does not serve */
+  /** the task runs, but gets no traffic */
   readonly NotReady?: true
   /** an update would replace the task */
   readonly Outdated?: true
-  /** how many tasks of the slot have failed in a row before it */
+  /** how many tasks of the slot failed in a row before this task */
   readonly Failures?: number
 }

@@ -1,4 +1,4 @@
-// The answer of `GET /swarmd/status`: what is wrong now. `swarmctl status`, the page, notifications and metrics all show this one list.
+// The answer of `GET /swarmd/status`: what is wrong now. `swarmctl status`, the web UI, notifications and metrics all show this one list.
 
 export type ProblemKind =
   | 'no-leader'
@@ -34,14 +34,14 @@ export interface ProblemObject {
 }
 
 export interface ProblemJson {
-  /** the same for as long as the problem lasts, on every manager */
+  /** stable for as long as the problem lasts, and the same on every manager */
   readonly Key: string
   readonly Kind: ProblemKind
   readonly Severity: Severity
   readonly Object: ProblemObject
   /** `path-broken`: the ids of the nodes at the other ends */
   readonly Peers?: readonly string[]
-  /** empty for what belongs to no stack */
+  /** empty if the object belongs to no stack */
   readonly Stack: string
   /** one sentence that names the object: "shop_web runs 1 of 3 replicas" */
   readonly Summary: string
@@ -56,7 +56,7 @@ export interface ProblemJson {
 }
 
 export interface StatusJson {
-  /** of what the caller may see: critical ones first, then the oldest */
+  /** the problems that the caller may see: critical first, then oldest first */
   readonly Problems: readonly ProblemJson[]
   readonly Nodes: { readonly Ready: number; readonly Total: number }
   readonly Services: { readonly Whole: number; readonly Total: number }

@@ -5,22 +5,22 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 
 export interface TaskCause {
-  /** set if the kernel has killed a process of the task for memory; `LimitBytes` is 0 if the task has no limit */
+  /** set if the kernel's OOM killer has killed a process of the task; `LimitBytes` is 0 if the task has no limit */
   readonly OutOfMemory?: {
     readonly LimitBytes: number
     /** set if the task has a limit, but the node had no memory left before the task reached it */
     readonly BelowLimit?: true
   }
-  /** the last failed health check; a task that is still starting has it too */
+  /** the last failed health check; also set while the task is still starting */
   readonly HealthCheck?: FailedCheck
-  /** set if the node has ended the task, for example by a reboot or a restart of its engine; that is no failure of the service */
+  /** set if the node ended the task, for example by a reboot or an engine restart; this does not count as a service failure */
   readonly EndedByNode?: true
 }
 
 export interface FailedCheck {
   /** -1 if the check has timed out or could not start */
   readonly ExitCode: number
-  /** without the task's secrets; empty for callers who may not read logs */
+  /** with the task's secrets redacted; empty for callers who may not read logs */
   readonly Output: string
   /** set if the check has timed out */
   readonly TimeoutMs?: number
@@ -42,17 +42,17 @@ export function causeLine(cause: TaskCause | undefined, quoting: Quoting): strin
   return parts.filter((part) => part !== undefined).join('; ')
 }
 
-/** Docker's error of a task, led by its cause: "out of memory (limit 64MiB); task: non-zero exit (137)". Either may be empty. */
+/** The cause followed by Docker's error: "out of memory (limit 64MiB); task: non-zero exit (137)". Either part may be empty. */
 export function withCause(error: string, cause: TaskCause | undefined, quoting: Quoting): string {
   const exitCode = /non-zero exit \((\d+)\)/.exec(error)?.[1]
-  // The engine does not say when the kernel has killed, so the kill of a child may be long past and unrelated.
+  // The engine does not report when the OOM kill happened, so the kill of a child process may be old and unrelated to this exit.
   const hasSurvived = cause?.OutOfMemory && !cause.HealthCheck && exitCode !== undefined && exitCode !== KILLED
   return [causeLine(cause, quoting) + (hasSurvived ? ' in a child process, earlier' : ''), error]
     .filter((part) => part !== '')
     .join('; ')
 }
 
-/** Whether the kernel has killed because the node had no memory left, and not for the task's own limit. */
+/** Whether the OOM kill happened because the node ran out of memory, and not because of the task's own limit. */
 export function isKilledByNode(cause: TaskCause | undefined): boolean {
   return cause?.OutOfMemory?.LimitBytes === 0 || cause?.OutOfMemory?.BelowLimit === true
 }
@@ -61,7 +61,7 @@ export function withoutOutput(cause: TaskCause): TaskCause {
   return cause.HealthCheck ? { ...cause, HealthCheck: { ...cause.HealthCheck, Output: '' } } : cause
 }
 
-/** What a program has printed, without colours and with its other escape codes as text. */
+/** A program's output with colour codes removed and other control characters escaped. */
 export function plainOutput(output: string): string {
   return printable(output.replace(COLOUR, ''))
 }

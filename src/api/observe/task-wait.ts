@@ -1,12 +1,12 @@
-// Why the scheduler has not assigned a task. `Status.Err` says it in words; in the API this is the task's field `Status.Wait`.
+// Why the scheduler has not assigned a task. The API shows it as `Status.Wait`, and as text in `Status.Err`.
 
 import type { DependencyCondition } from '../depends-on.ts'
 
 export type TaskWait =
   | { readonly For: 'node' }
-  /** its data is out of reach or in doubt */
+  /** its volume is unreachable, or it is unclear which data is current */
   | { readonly For: 'volume' }
-  /** its data is on the way to another node */
+  /** its volume is being moved to another node */
   | { readonly For: 'volume-move' }
   | { readonly For: 'services'; readonly Services: readonly AwaitedService[] }
 

@@ -1,5 +1,5 @@
-// What the leader asks a node about usage on a node stream, and the node's answer. Workers know neither services nor callers, so the query
-// says which services count, and in which stack.
+// The leader's query for a node's resource usage, and the node's report; both travel on a node stream. Workers know neither services nor
+// callers, so the query lists the services to include, with their stacks.
 
 import { durationMs } from '../../lib/go-text/units.ts'
 import type { DiskJson, UsageColumns, UsageGroup, UsageValues } from './usage.ts'
@@ -9,26 +9,26 @@ export interface UsageTier {
   readonly spanMs: number
 }
 
-/** A node keeps its history in both. */
+/** A node keeps its usage history at both resolutions. */
 export const USAGE_TIERS: readonly [fine: UsageTier, coarse: UsageTier] = [
   { stepMs: 15_000, spanMs: 3_600_000 },
   { stepMs: 300_000, spanMs: 24 * 3_600_000 },
 ]
 
-/** Steps that end with the one in which `nowMs` lies. */
+/** A series of time steps. The last step contains `nowMs`. */
 export interface UsageWindow {
   /** the leader's wall time, so that the clocks of nodes do not matter */
   readonly nowMs: number
-  /** that of a tier */
+  /** the `stepMs` of one of USAGE_TIERS */
   readonly stepMs: number
   readonly steps: number
 }
 
 export interface UsageQuery {
   readonly by: UsageGroup
-  /** the services that count, each with its present stack */
+  /** the services to include, each with its current stack */
   readonly services: readonly (readonly [serviceId: string, stack: string])[]
-  /** If set, the history of removed services counts too: those that are in neither list, and were last in `stack`, if that is set. */
+  /** If set, also include removed services: those in neither `services` nor `existing`, optionally only those last seen in `stack`. */
   readonly removed?: { readonly existing: readonly string[]; readonly stack?: string }
   /** undefined: no history */
   readonly window?: UsageWindow
@@ -37,9 +37,9 @@ export interface UsageQuery {
 export interface HistoryRow {
   /** the id of the service or task, the name of the stack, or '' for the node */
   readonly key: string
-  /** for a service */
+  /** only set for a service */
   readonly name: string
-  /** the part of the window that has samples and lies after the row's first one */
+  /** how much of the window has samples, counted from the row's first sample */
   readonly livedMs: number
   readonly mean: UsageValues
   readonly taskPeakBytes: number
@@ -49,7 +49,7 @@ export interface HistoryRow {
 export interface UsageReport {
   readonly tasks: readonly (UsageValues & { readonly taskId: string })[]
   readonly history: readonly HistoryRow[]
-  /** why running tasks are absent from `tasks`; '' if none is */
+  /** why running tasks are missing from `tasks`; '' if none are missing */
   readonly problem: string
   /** missing from older versions */
   readonly disks?: readonly DiskJson[]

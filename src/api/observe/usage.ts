@@ -34,7 +34,7 @@ export type UsageColumns = { readonly [K in keyof UsageValues | 'PeakMemoryBytes
 export interface UsageSeries extends UsageColumns {
   readonly StartMs: number
   readonly StepMs: number
-  /** over the time with samples */
+  /** averaged over the time that has samples */
   readonly Mean: UsageValues
   /** the most that a single task has used, which is what a limit applies to */
   readonly TaskPeakMemoryBytes: number
@@ -57,7 +57,7 @@ export interface UsageRowJson extends UsageValues {
   readonly TaskLimits?: UsageBounds
   /** for a task: the name of its node */
   readonly Node?: string
-  /** for a service of which only the history is left */
+  /** true for a removed service, of which only the history is left */
   readonly Removed?: boolean
   readonly Series?: UsageSeries
 }
@@ -70,11 +70,11 @@ export interface DiskJson {
 }
 
 export interface MachineJson {
-  /** as the scheduler counts: also for tasks that start or restart, and for those that the caller does not see */
+  /** as the scheduler counts it: includes tasks that are starting or restarting, and tasks that the caller may not see */
   readonly Reserved: UsageBounds
   /** the services that the caller sees, the largest first */
   readonly ReservedBy: readonly (UsageBounds & { readonly Name: string })[]
-  /** empty if the node does not tell */
+  /** empty if the node does not report its disks */
   readonly Disks: readonly DiskJson[]
 }
 
@@ -82,6 +82,6 @@ export interface UsageJson {
   /** only with `by=node` and the filter `node` */
   readonly Machine?: MachineJson
   readonly Rows: readonly UsageRowJson[]
-  /** the nodes whose tasks the rows lack */
+  /** the nodes whose tasks are missing from `Rows` */
   readonly Missing: readonly { readonly Node: string; readonly Reason: string }[]
 }

@@ -1,4 +1,4 @@
-// What the page can do. `swarmctl ui` executes an action by running its command, so the command that the page shows is what happens.
+// The actions of the web UI. `swarmctl ui` executes an action by running the same swarmctl command that the page displays.
 
 import type { Action } from '../rbac/rights.ts'
 
@@ -21,7 +21,7 @@ export type PlanChoice = keyof typeof PLAN_FLAGS
 export type PlanChoices = { readonly [Choice in PlanChoice]?: boolean }
 export const PLAN_CHOICES = Object.keys(PLAN_FLAGS) as readonly PlanChoice[]
 
-/** The right that each action needs. The cluster enforces it; the page only offers nothing in vain. */
+/** The right that each action needs. The cluster enforces it; the page uses it only to avoid offering actions that would fail. */
 export const REQUIRED_RIGHTS: Readonly<Record<PageAction['kind'], Action>> = {
   scale: 'operate',
   restart: 'operate',
@@ -34,7 +34,7 @@ export const REQUIRED_RIGHTS: Readonly<Record<PageAction['kind'], Action>> = {
   deploy: 'deploy',
 }
 
-/** The arguments of `swarmctl`. */
+/** The `swarmctl` arguments that execute the action. */
 export function argumentsOf(action: PageAction): readonly string[] {
   switch (action.kind) {
     case 'scale':
@@ -56,7 +56,7 @@ export function argumentsOf(action: PageAction): readonly string[] {
       return ['stack', 'plan', '-c', 'compose.yml', ...flags, '-o', 'plan.json', action.stack]
     }
     case 'deploy':
-      // A plan holds no logins.
+      // A plan file contains no registry logins, so the flag must be passed again.
       return [
         'stack',
         'deploy',

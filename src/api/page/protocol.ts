@@ -1,6 +1,6 @@
-// What the page and `swarmctl ui` say to each other.
+// The protocol between the web UI's page and the `swarmctl ui` server.
 //
-// The page's address is `/TOKEN/`, and all its requests are relative to it, such as `api/swarmd/status`. A cookie would not do: browsers
+// The page's address is `/TOKEN/`, and all its requests are relative to it, such as `api/swarmd/status`. A cookie is unsafe: browsers
 // send it to every port of the host. Streams use one WebSocket each, because a browser opens only six HTTP connections to a server.
 
 import type { PageAction } from './actions.ts'
@@ -10,14 +10,14 @@ export const SOCKET = { path: '/socket', protocol: 'swarmctl-page' } as const
 
 /** The page's first message on a WebSocket. */
 export type PageRequest =
-  /** the body of a GET request of the API */
+  /** streams the response body of a GET request to the API */
   | { readonly kind: 'get'; readonly path: string }
-  /** the output of the action's command; closing the socket ends only the wait, as Ctrl-C would */
+  /** streams the output of the action's command; closing the socket only stops the waiting, as Ctrl-C would */
   | { readonly kind: 'act'; readonly act: PageAction }
   /** a shell in a task; the page's binary messages are its input */
   | { readonly kind: 'terminal'; readonly taskId: string; readonly size: TerminalSize }
 
-/** also the page's later text messages in a terminal */
+/** In a terminal, the page also sends this as a text message when the size changes. */
 export interface TerminalSize {
   readonly columns: number
   readonly rows: number
@@ -25,15 +25,15 @@ export interface TerminalSize {
 
 /** The first message of a `get` stream, as text. */
 export interface StreamStart {
-  /** those of the answer that begin with `x-swarmd-` */
+  /** the response headers that begin with `x-swarmd-` */
   readonly headers: Readonly<Record<string, string>>
 }
 
-/** Data arrives in binary messages. The last message is this text. */
+/** The last message of a stream, as text. The data before it arrives in binary messages. */
 export interface StreamEnd {
   /** 0 after a complete answer; otherwise the exit code of the command or shell */
   readonly exitCode: number
-  /** why the stream could not begin or go on */
+  /** why the stream could not start or continue */
   readonly error?: string
 }
 

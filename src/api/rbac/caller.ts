@@ -1,9 +1,9 @@
 // Who sent a request. A caller is only an identity: its rights are read from the store for each decision, so that a change applies at once.
 
 export type Identity =
-  /** Always an admin: a local socket, a port without the cluster's certificates, or another manager that asks for itself. */
+  /** Always an admin: a local socket, a port without the cluster's certificates, or another manager on its own behalf. */
   | { readonly kind: 'machine'; readonly name: string }
-  /** The serial number tells a certificate from those of a removed user with the same name. */
+  /** The serial number distinguishes the certificate from those of a removed user with the same name. */
   | { readonly kind: 'user'; readonly name: string; readonly serial: string }
   /** A task, through the Docker socket of its service. */
   | { readonly kind: 'service'; readonly name: string; readonly serviceId: string }
@@ -14,11 +14,11 @@ export interface Caller {
   readonly from: string
   /** host name of the node that accepted the connection */
   readonly node: string
-  /** the user whose rights an admin tries */
+  /** the user whom an admin impersonates */
   readonly as?: string | undefined
 }
 
-/** Header of a request: the user whose rights an admin tries, percent-encoded. A server that honours it repeats it in the response. */
+/** Request header: the user whom an admin impersonates, percent-encoded. A server that supports it echoes it in the response. */
 export const AS_HEADER = 'x-swarmd-as'
 
 /** Whose limits a request counts against, such as "user ci" or "service traefik". */

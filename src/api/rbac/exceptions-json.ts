@@ -1,4 +1,4 @@
-// The exceptions of a stack in the API, below /swarmd/stacks.
+// A stack's RBAC exceptions (see `Exceptions` in records.ts) in the API, below /swarmd/stacks.
 
 import { type Decoder, object, texts } from '../validation/decode.ts'
 import type { Exceptions } from './records.ts'

@@ -1,4 +1,4 @@
-// How a user runs docker on his own machine while his shell points at a cluster.
+// The command that reaches the local Docker Engine from a shell that points at a cluster.
 
-/** The context `default` follows DOCKER_HOST, so the variable must go too. */
+/** The context `default` uses DOCKER_HOST, so the variable must be unset too. */
 export const LOCAL_DOCKER: string = 'env -u DOCKER_HOST docker --context default'

@@ -1,4 +1,4 @@
-// What the store keeps for RBAC: users, and the exceptions of stacks.
+// What the store keeps for RBAC: users, and the resources outside a stack that its deployers may use (exceptions).
 
 import type { Rights } from './rights.ts'
 
@@ -9,7 +9,7 @@ export interface UserCertificate {
   readonly root: string
   /** RFC 3339 */
   readonly until: string
-  /** `tcp://host:port` at which the user reaches managers, whose own certificates name these hosts */
+  /** `tcp://host:port` addresses at which the user reaches managers; the managers' certificates include these hosts */
   readonly addresses: readonly string[]
 }
 
@@ -20,7 +20,7 @@ export interface UserRecord {
   readonly certificate?: UserCertificate | undefined
 }
 
-/** What an admin allows the deployers of a stack beyond the stack. */
+/** Resources outside a stack that an admin allows the stack's deployers to use. */
 export interface Exceptions {
   /** names of networks */
   readonly networks: readonly string[]
@@ -28,7 +28,7 @@ export interface Exceptions {
   readonly hosts: readonly string[]
   /** published ports or ranges, with their protocol */
   readonly ports: readonly string[]
-  /** folders of the nodes that may be bound */
+  /** host folders that may be bind-mounted */
   readonly folders: readonly string[]
   /** names of secrets that services may use */
   readonly secrets: readonly string[]

@@ -1,4 +1,4 @@
-// What a caller may do: the roles, the actions that requests name, and the one rule that connects them.
+// What a caller may do: the roles, the actions, and the minimum role for each action.
 
 /** Each role may do all that the roles before it may. */
 export const ROLES = ['viewer', 'operator', 'deployer', 'admin'] as const
@@ -14,7 +14,7 @@ export interface Rights {
 
 export const ADMIN: Rights = { role: 'admin' }
 
-/** The least role for each action, and the words with which a refusal names the action. */
+/** The minimum role for each action, and the verb that names the action in error messages. */
 export const ACTIONS = {
   read: { role: 'viewer', verb: 'list or inspect' },
   logs: { role: 'operator', verb: 'read logs' },
@@ -33,7 +33,7 @@ export function may(rights: Rights, action: Action): boolean {
   return hasRole(rights, ACTIONS[action].role) || (action === 'logs' && rights.logs === true)
 }
 
-/** @param stack undefined for an object outside any stack, which only those see who have all stacks */
+/** @param stack undefined for an object outside any stack, which only callers with access to all stacks can see */
 export function sees({ stacks }: Rights, stack: string | undefined): boolean {
   return stacks === undefined || (stack !== undefined && stacks.includes(stack))
 }

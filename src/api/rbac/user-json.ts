@@ -6,7 +6,7 @@ import { refusal } from '../validation/refusal.ts'
 import type { Identity } from './caller.ts'
 import { type Action, ADMIN, may, type Rights, ROLES, type Role } from './rights.ts'
 
-/** All stacks have a field of their own, so that a list that is empty or left out never means all. */
+/** `AllStacks` is a separate field, so that an empty or omitted list never grants access to all stacks. */
 export interface RightsJson {
   readonly Role: Role
   readonly AllStacks: boolean
@@ -42,10 +42,10 @@ export interface UserJson {
 export interface WhoamiJson extends RightsJson {
   readonly Kind: Identity['kind']
   readonly Name: string
-  /** the user whose rights an admin tries */
+  /** the user whom an admin impersonates */
   readonly As?: string
   readonly Actions: readonly Action[]
-  /** when the caller's certificate ends, in RFC 3339 */
+  /** when the caller's certificate expires, in RFC 3339 */
   readonly Until?: string
 }
 

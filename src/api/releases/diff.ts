@@ -6,7 +6,7 @@ import type { ReleaseJson } from './json.ts'
 
 export interface ServiceDiff {
   readonly name: string
-  /** `hidden`: only in values that the caller may not see, or that are empty */
+  /** `hidden`: the specs differ only in values that the caller may not see, or that are empty */
   readonly change: 'added' | 'removed' | 'changed' | 'hidden'
   readonly fields: readonly FieldChange[]
 }

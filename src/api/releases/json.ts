@@ -5,7 +5,7 @@ import type { NetworkCreateBody } from '../validation/object-decoders.ts'
 import type { CleanedObject, ReleaseCause, ReleaseState, ReleaseStep } from './records.ts'
 
 export interface ReleaseOptions {
-  /** Any random text. A client that has lost the answer sends it again, and gets the release that its first request has stored. */
+  /** Idempotency key: any random text. A client that retries with the same id gets the release that its first request stored. */
   readonly RequestID?: string
   readonly Message?: string
   readonly RollbackOnFailure?: boolean
@@ -27,40 +27,40 @@ export interface ReleasedService {
 export interface ReleasedPayload {
   /** as for `POST /secrets/create` or `/configs/create` */
   readonly Spec: SecretSpec
-  /** If given, the object of this name exists in this version, and only gets the labels. */
+  /** If given, an object with this name already exists at this version, and only its labels are updated. */
   readonly Version?: number
 }
 
-/** `POST /swarmd/stacks/{name}/releases` */
+/** The body of `POST /swarmd/stacks/{name}/releases`. */
 export interface DeployRequest extends ReleaseOptions {
   /** Other services of the stack stay as they are, unless `Prune` is set. */
   readonly Services: readonly ReleasedService[]
   readonly Prune?: boolean
-  /** The leader creates them before it stores the release. They and the following fields need `LEVELS.releaseObjects`. */
+  /** The leader creates these before it stores the release. This field and those below need `LEVELS.releaseObjects`. */
   readonly Networks?: readonly NetworkCreateBody[]
   readonly Secrets?: readonly ReleasedPayload[]
   readonly Configs?: readonly ReleasedPayload[]
-  /** The ids of the stack's networks, secrets and configs that go when the release is live, unless something needs them. */
+  /** The ids of the stack's networks, secrets and configs to remove once the release is live, unless they are still needed. */
   readonly CleanUp?: readonly string[]
   /** The specs are from a backup, so no job and no `pre_start` step runs. */
   readonly Restore?: boolean
 }
 
-/** `POST /swarmd/stacks/{name}/rollback` */
+/** The body of `POST /swarmd/stacks/{name}/rollback`. */
 export interface RollbackRequest extends ReleaseOptions {
-  /** absent: the newest good release that differs from what runs; after one that only undid a scale, the earlier version */
+  /** default: the newest good release that differs from what runs; after a rollback that only undid a scale, `EarlierVersion` */
   readonly Number?: number
 }
 
 export interface ReleaseAnswer {
   /**
    * - `new`: `Release` is stored.
-   * - `unchanged`: the request asks for what `Release` is, or is about to be.
+   * - `unchanged`: `Release` already has, or is about to reach, the requested state.
    * - `busy`: nothing is stored, because `Release` runs and must end first. The client plans again after its end.
    */
   readonly Outcome: 'new' | 'unchanged' | 'busy'
   readonly Release: ReleaseJson
-  /** by the name of the service */
+  /** keyed by service name */
   readonly Warnings: Readonly<Record<string, readonly string[]>>
   /** only for `unchanged`: what the request has cleaned up */
   readonly CleanUp?: readonly CleanedObjectJson[]
@@ -92,7 +92,7 @@ export interface ReleaseServiceJson {
   /** names, which end with the version: `shop_key.2` */
   readonly Secrets: readonly string[]
   readonly Configs: readonly string[]
-  /** Only with `?specs=1`. The same for equal specs, so that a difference shows even in values that are hidden from the caller. */
+  /** Only with `?specs=1`. Equal specs have equal ids, so a client can detect a difference even in values that it may not see. */
   readonly SpecID?: string
   /** only with `?specs=1`; networks are named, not given by id */
   readonly Spec?: ServiceSpec

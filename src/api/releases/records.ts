@@ -1,5 +1,5 @@
-// What the store keeps about releases. A release is one state of a whole stack, with the steps that lead there. Its specs are objects of
-// their own, revisions, because one transaction cannot hold a large stack, and because most releases share most specs.
+// What the store keeps about releases. A release is one state of a whole stack, with the steps that lead there. Its specs are stored as
+// separate objects (revisions), because one transaction cannot hold a large stack, and because most releases share most specs.
 
 import type { Caller } from '../rbac/caller.ts'
 import type { Rights } from '../rbac/rights.ts'
@@ -17,9 +17,9 @@ export interface RevisionRecord {
 /**
  * - `deploy`, `rollback`: a user has asked for the release.
  * - `restore`: a user has brought services back from a backup.
- * - `take-back`: the release before it has failed.
+ * - `take-back`: an automatic rollback, because the previous release has failed.
  * - `change`, `scale`: services were changed one by one, and the leader has recorded the result. `scale` changes only numbers of replicas.
- * - `found`: the stack is older than its history.
+ * - `found`: the stack existed before its first release, and the leader has recorded its state.
  */
 export type ReleaseCause = 'deploy' | 'rollback' | 'restore' | 'take-back' | 'change' | 'scale' | 'found'
 
@@ -31,17 +31,17 @@ export interface ReleaseStep {
   readonly service: string
   /** `keep`: the service has its spec already, and only has to be healthy */
   readonly action: 'create' | 'update' | 'keep' | 'remove'
-  /** `waiting`: the service is still untouched. `applied`: it has its new spec, and its tasks follow. */
+  /** `waiting`: the service is still unchanged. `applied`: it has its new spec, and its tasks are being updated. */
   readonly state: 'waiting' | 'applied' | 'done' | 'failed'
   /** The service's `pre_start` steps run before it gets its spec. */
   readonly runsPreStart?: true
-  /** The job of the last of them that has begun. If somebody removes that job, its step must not begin again. */
+  /** The job of the last `pre_start` step that was started. The step must not run again, even if somebody removes that job. */
   readonly preStartJobId?: string
-  /** The step has failed because of the 5xx answers of its new tasks, and does not recover. */
+  /** The step failed because its new tasks returned too many 5xx responses. This failure is final. */
   readonly hasTooMany5xx?: true
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
-  /** The release's timeout has failed the step. */
+  /** The step failed because the release timed out. */
   readonly timedOut?: true
   /** the task whose output explains the failure */
   readonly taskId?: string
@@ -62,12 +62,12 @@ export interface ReleaseRecord {
   /** counts from 1 in each stack; the history may have gaps */
   readonly number: number
   readonly cause: ReleaseCause
-  /** for `rollback` and `take-back`: the number of the release that this one restores */
+  /** for `rollback` and `take-back` (automatic rollback): the number of the release that this release restores */
   readonly restores?: number
   /** empty if the cluster acted by itself, or the user is unknown */
   readonly user: string
   readonly message: string
-  /** For whom the leader acts, and his rights when he asked. undefined if the release changes nothing itself. */
+  /** The user on whose behalf the leader acts, with the rights at the time of the request. undefined if the release changes nothing. */
   readonly asker?: { readonly caller: Caller; readonly rights: Rights }
   /** the ids of the revisions of all services of the stack, sorted by the services' names */
   readonly revisionIds: readonly string[]
@@ -75,7 +75,7 @@ export interface ReleaseRecord {
   readonly steps: readonly ReleaseStep[]
   readonly cleanUp?: readonly CleanedObject[]
   readonly state: ReleaseState
-  /** for users: why the release has failed or what has overtaken it, if no step says so */
+  /** for users: why the release failed or what superseded it, unless a step gives the reason */
   readonly reason: string
   /** RFC 3339; empty while the release runs */
   readonly endedAt: string
@@ -84,6 +84,6 @@ export interface ReleaseRecord {
   readonly rollsBackOnFailure: boolean
   /** No client waits for the result. */
   readonly isDetached: boolean
-  /** 0: the release fails only when its services stand still */
+  /** 0: no time limit; the release then times out only if its services make no progress */
   readonly timeoutMs: number
 }

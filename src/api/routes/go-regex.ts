@@ -1,13 +1,13 @@
-// Checks regular expressions for the proxy. One that Caddy cannot compile would make it refuse the routes of all
-// services, so only a part of Go's syntax passes, which is read here sign by sign.
+// Validates regular expressions for the proxy. If Caddy cannot compile an expression, it refuses the routes of all services. So only a
+// subset of Go's syntax is accepted, which this file checks token by token.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { invalid, itemsOf } from './route-values.ts'
 
 const MAX_LENGTH = 512
-/** Go refuses nested counts that multiply to more. */
+/** Go refuses nested repetition counts whose product is larger. */
 const MAX_COUNT = 1_000
-/** Go also limits the size of an expression with its counts written out, and the proxy joins those of a list. */
+/** Go also limits the size of an expression with its repetitions expanded, and the proxy joins the expressions of a list into one. */
 const MAX_SIZE = 32_768
 const MAX_LIST = 64
 const ESCAPE = String.raw`\\[dDsSwW!-/:-@[-\x60{-~]`
@@ -36,7 +36,7 @@ export function regexesOf(text: string): readonly string[] {
   return items.map(regexOf)
 }
 
-/** An expression that matches this text. */
+/** Escapes the text, so that a regular expression matches it literally. */
 export function quoted(text: string): string {
   return text.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&')
 }

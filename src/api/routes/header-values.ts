@@ -7,9 +7,9 @@ import { hostOf, invalid, itemsOf, portOf } from './route-values.ts'
 const MAX_HEADERS = 64
 const MAX_VALUE = 8_192
 const MAX_URL = 1_024
-/** The proxy removes each way to write a name with `-`, `_` and `.`, and each word triples their number. */
+/** The proxy removes every spelling of a header name with `-`, `_` or `.` between its words, so each word triples the spellings. */
 const MAX_WORDS = 6
-/** These headers frame a message. */
+/** These headers determine where an HTTP message ends, so labels must not name them. */
 const FRAMING = /^(content-length|transfer-encoding)$/i
 const URL_TEXT = /^[\w/:.=&%~@,;+?!*'()-]*$/
 
@@ -45,7 +45,7 @@ export function realmOf(text: string): string {
   throw invalid('realm', text, 'must have 1 to 128 characters, without " and \\')
 }
 
-/** Methods, or the headers that CORS allows. */
+/** Parses a list of HTTP methods, or of the headers that CORS allows. */
 export function tokensOf(text: string): readonly string[] {
   return fewHeaders(itemsOf(text)).map((item) => {
     if (/^(\*|[\w-]{1,64})$/.test(item)) return item
@@ -59,10 +59,10 @@ export function originOf(text: string): string {
   throw invalid('origin', text, 'must be * or like https://app.example.com')
 }
 
-/** @param stack in which a short name of a service counts */
+/** @param stack the stack in which a short service name is resolved */
 export function peerUrlOf(text: string, stack: string | undefined): { readonly peer: PeerUrl; readonly uri: string } {
   const [, scheme, host, port, rest = ''] = /^(https?):\/\/([^/:?@]+)(?::(\d+))?([/?].*)?$/i.exec(text) ?? []
-  // The text may contain a password.
+  // The error does not quote the text, which may contain a password.
   if (!scheme || !host || host.startsWith('*') || text.length > MAX_URL || !URL_TEXT.test(rest))
     throw new ValueError(
       `the URL must be like http://authelia:9091/verify, with at most ${MAX_URL} characters and no user`,
@@ -74,7 +74,7 @@ export function peerUrlOf(text: string, stack: string | undefined): { readonly p
   }
 }
 
-/** A URL or path in whose query `{url}` stands for the request's URL. `more` are further names that may stand in it. */
+/** Parses a URL or path whose query may contain `{url}`, the request's URL. `more` lists further allowed placeholders. */
 export function urlTemplateOf(text: string, ...more: readonly string[]): string {
   const plain = more
     .reduce((rest, name) => rest.replaceAll(name, ''), text)

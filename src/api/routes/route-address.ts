@@ -21,7 +21,7 @@ export function addressOf(text: string): Address {
   return address
 }
 
-/** The host with or without `www.`; undefined for a wildcard. @throws {ValueError} */
+/** Adds `www.` to the host, or removes it; undefined for a wildcard. @throws {ValueError} */
 export function wwwTwin(host: string): string | undefined {
   if (host.startsWith('*.')) return undefined
   return host.startsWith('www.') ? host.slice('www.'.length) : hostOf(`www.${host}`)

@@ -46,7 +46,7 @@ export function hostOf(text: string): string {
   return `${wildcard}${ascii}`
 }
 
-/** Clients do not name an IP address in the TLS handshake, so the proxy could not choose its certificate. */
+/** Clients send no server name (SNI) for an IP address, so the proxy could not choose a certificate. */
 export function requireName(host: string): void {
   if (parseAddress(host)) throw invalid('host', host, 'HTTPS needs a name, not an address')
 }
@@ -108,7 +108,7 @@ export function usersOf(text: string): readonly User[] {
   return users
 }
 
-/** The ranges of proxies in front; empty if any item is invalid. Published lists have a range in each line, which a shell turns into blanks. */
+/** The ranges of upstream proxies; empty if any item is invalid. Spaces separate items too, as in a list that a shell has expanded. */
 export function sendersIn(text: string): readonly string[] {
   const rangeOf = (item: string): string => {
     const address = parseAddress(item)

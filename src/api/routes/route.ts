@@ -11,11 +11,11 @@ export interface Route {
   readonly path: string
   /** `folder`: the path and all below it; `prefix`: every path that begins with this text */
   readonly match: 'folder' | 'prefix' | 'exact'
-  /** what a request must also fulfil */
+  /** further conditions that a request must meet */
   readonly when?: readonly Condition[] | undefined
   /** Among the routes of a host, the proxy tries the highest priority first. */
   readonly priority: number
-  /** the container's port; undefined: managers find it */
+  /** the container's port; undefined: managers detect it */
   readonly port: number | undefined
   /** what the proxy does with a request before it forwards it, in order */
   readonly steps: readonly RouteStep[]
@@ -30,29 +30,29 @@ export type Condition =
   | { readonly kind: 'header'; readonly name: string; readonly regex: string }
   | { readonly kind: 'query'; readonly name: string; readonly value: string }
   | { readonly kind: 'client'; readonly ranges: readonly string[] }
-  /** The request fulfils none of these lists whole. */
+  /** Matches if, in each of these lists, at least one condition is not met. */
   | { readonly kind: 'none'; readonly of: readonly (readonly Condition[])[] }
 
 export interface RouteOptions {
-  /** The route takes this percentage of the requests of another service's equal route. */
+  /** This route takes this percentage of the requests from an identical route of another service. */
   readonly weight?: number | undefined
   /** name of the cookie that keeps a client on one task */
   readonly sticky?: string | undefined
-  /** false: answers stay as the task has sent them */
+  /** false: the proxy does not compress responses */
   readonly compress?: boolean | undefined
-  /** how long the proxy waits for the header of an answer */
+  /** how long the proxy waits for the response headers */
   readonly timeoutMs?: number | undefined
   readonly protocol?: string | undefined
   readonly proxyProtocol?: string | undefined
-  /** true: a task gets its own address in the header Host */
+  /** true: the Host header that the task receives is the task's own address */
   readonly hidesHost?: boolean | undefined
-  /** for tasks that speak HTTPS: the name of the config with their CA, the name in their certificate, and whether to check */
+  /** for tasks that serve HTTPS: the name of the config with their CA, the name in their certificate, and whether to verify it */
   readonly tlsCa?: string | undefined
   readonly tlsName?: string | undefined
   readonly tlsVerify?: boolean | undefined
   /** name of the secret with the user's own certificate and key */
   readonly certificate?: string | undefined
-  /** false: the cluster signs the certificate, even if it has an ACME server; text: the directory of another server */
+  /** false: the cluster signs the certificate, even if it has an ACME server; string: the directory URL of another ACME server */
   readonly acme?: boolean | string | undefined
   /** name of the secret with the external account at that server */
   readonly acmeEab?: string | undefined
@@ -77,7 +77,7 @@ export interface Header {
   readonly value: string
 }
 
-/** How the proxy checks a server that speaks HTTPS. */
+/** How the proxy verifies the certificate of an HTTPS server. */
 export interface Trust {
   /** empty: the host of the request */
   readonly name: string
@@ -86,7 +86,7 @@ export interface Trust {
   readonly verifies: boolean
 }
 
-/** A server that the proxy asks besides the route's tasks, as a label names it. */
+/** An auxiliary server that the proxy calls, such as for authentication or error pages, as a label names it. */
 export type PeerName = PeerUrl | { readonly kind: 'traefik-service'; readonly name: string }
 
 export interface PeerUrl {
@@ -94,14 +94,14 @@ export interface PeerUrl {
   readonly isSecure: boolean
   readonly host: string
   readonly port: number | undefined
-  /** the stack in which a short name of a service counts */
+  /** the stack in which a short service name is resolved */
   readonly stack: string | undefined
   readonly verifies: boolean
 }
 
-/** That server, as managers have found it. */
+/** A `PeerName` after the managers have resolved it. */
 export interface Peer {
-  /** undefined: the host in `origin`, outside the cluster */
+  /** undefined: the server is outside the cluster, at the host in `origin` */
   readonly serviceId?: string | undefined
   /** as in the label, such as http://authelia:9091; empty if it has no URL */
   readonly origin: string
@@ -131,7 +131,7 @@ export type Step<Server = Peer> =
       readonly cookies?: readonly string[] | undefined
       /** where the client goes after a 401; `{url}` stands for the request's URL */
       readonly signIn?: string | undefined
-      /** true: a path in Location counts from the server's own URL */
+      /** true: a relative Location header is resolved against the server's own URL */
       readonly resolvesLocation?: boolean
     }
   | { readonly kind: 'headers'; readonly request: readonly Header[]; readonly response: readonly Header[] }
@@ -149,7 +149,7 @@ export type Step<Server = Peer> =
     }
   /** Gives the sticky cookie these attributes. */
   | { readonly kind: 'cookie'; readonly name: string; readonly attributes: string }
-  /** Replaces answers with these statuses by a page. `uri` may contain `{status}`, `{originalStatus}` and `{url}`. */
+  /** Replaces responses that have these statuses with a page. `uri` may contain `{status}`, `{originalStatus}` and `{url}`. */
   | {
       readonly kind: 'error-pages'
       readonly peer: Server
@@ -168,7 +168,7 @@ export type Step<Server = Peer> =
   /** Answers 503 with this page. */
   | { readonly kind: 'unavailable'; readonly html: string }
 
-/** Managers turn these into steps, with the content of the secret or config of this name. */
+/** Steps that refer to a secret or config by name. Managers turn them into ordinary steps with that object's content. */
 export type StepFromObject =
   | ({ readonly kind: 'users-secret'; readonly name: string } & Login)
   | { readonly kind: 'page-config'; readonly name: string }
@@ -186,11 +186,11 @@ export interface ServiceRoutes {
   readonly problems: readonly string[]
 }
 
-/** These headers describe the way of a request. Any other that a label sets may tell the task who the client is. */
+/** Headers that only describe how a request arrived. Any other header that a label sets may identify the client to the task. */
 const HEADER_OF_THE_WAY =
   /^(Host|Connection|Upgrade|X-Script-Name|X-Scheme|X-Forwarded-(Proto|Protocol|Scheme|Ssl|Host|Port|Prefix))$/
 
-/** Whether a client could get more than it should without this step. */
+/** Whether the step is a guard: without it, a client could gain access that it should not have. */
 export function isGuard(step: Step | RouteStep): boolean {
   if (step.kind === 'headers') return step.request.some(({ name }) => !HEADER_OF_THE_WAY.test(name))
   return step.kind === 'allow-hosts' || checksClient(step)
@@ -201,12 +201,12 @@ export function checksClient({ kind }: Step | RouteStep): boolean {
   return ['allow', 'basic-auth', 'users-secret', 'forward-auth'].includes(kind)
 }
 
-/** Whether this step keeps some clients out, or all. */
+/** Whether this step blocks some or all clients. */
 export function keepsOut(step: Step | RouteStep): boolean {
   return step.kind === 'unavailable' || checksClient(step)
 }
 
-/** A redirect for all hosts. Many stacks bring one, so it belongs to no service alone. */
+/** Whether the route is a redirect for all hosts. Many stacks define such a route, so no single service owns it. */
 export function isFallback({ host, path, steps }: Route): boolean {
   return host === '' && path === '' && steps.some(({ kind }) => kind === 'redirect')
 }
@@ -244,7 +244,7 @@ function conditionText(condition: Condition): string {
       return `path(${condition.path}${condition.isExact ? '' : '*'})`
     case 'method':
       return `method(${condition.names.join()})`
-    // The value may be a key.
+    // The value is not shown, because it may be a secret key.
     case 'header':
     case 'query':
       return `${condition.kind}(${condition.name})`

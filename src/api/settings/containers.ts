@@ -43,7 +43,7 @@ function word(field: string, form: RegExp): (value: string) => EngineFields | un
 }
 
 const MAC = /^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/i
-/** The weight of a container without this option. */
+/** The CPU weight of a container that does not set `cpu-shares`. */
 const USUAL_CPU_SHARES = 1024
 const HOST = { name: 'host', has: (_: unknown, text: string): boolean => isHost(text) }
 const TRUE = { name: 'true', has: (_: unknown, text: string): boolean => text === 'true' }
@@ -57,14 +57,14 @@ export const CONTAINER_OPTIONS: readonly Setting<EngineFields>[] = [
     // Some container runtimes give a container devices and other host access if it has one of these annotations.
     needsHostAccess: (value) =>
       Object.keys(pairs(value) ?? {}).some((name) => /^(?:cdi\.k8s\.io\/|run\.oci\.)/.test(name)),
-    // Runtimes read annotations as options: runc, for one, passes some to systemd.
+    // Runtimes treat annotations as options: runc, for example, passes some to systemd.
     role: 'admin',
   }),
   row({
     label: 'io.swarmctl.container.blkio',
     help: 'weights and rates of block devices',
     format: formatOf('a JSON object with the keys of blkio_config', [], blkio),
-    // It names devices of the node, and a weight takes from other containers.
+    // The option names the node's devices, and a higher weight takes bandwidth from other containers.
     role: 'admin',
   }),
   row({
@@ -188,7 +188,7 @@ export const CONTAINER_OPTIONS: readonly Setting<EngineFields>[] = [
     format: formatOf('an address such as 02:42:ac:11:65:43', [], (value) =>
       MAC.test(value) ? { config: { MacAddress: value } } : undefined,
     ),
-    // It could be the address of another container on the bridge.
+    // The value could be the MAC address of another container on the bridge.
     role: 'admin',
   }),
   row({
@@ -232,7 +232,7 @@ export const CONTAINER_OPTIONS: readonly Setting<EngineFields>[] = [
     label: 'io.swarmctl.container.runtime',
     help: 'the OCI runtime, which the node’s engine must know',
     format: formatOf('a name', [], word('Runtime', /^[a-zA-Z0-9][a-zA-Z0-9._-]*$/)),
-    // Another runtime may hand out devices, or isolate less.
+    // Another runtime may expose devices, or provide weaker isolation.
     role: 'admin',
   }),
   row({
@@ -260,7 +260,7 @@ export const CONTAINER_OPTIONS: readonly Setting<EngineFields>[] = [
     label: 'io.swarmctl.container.storage-opt',
     help: 'options of the storage driver',
     format: formatOf(PAIRS, [], (value) => host('StorageOpt', pairs(value))),
-    // It can lift the engine's limit for the size of a container.
+    // The option can override the engine's limit for the size of a container.
     role: 'admin',
   }),
   row({

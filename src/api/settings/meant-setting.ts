@@ -15,14 +15,14 @@ interface Spelling {
 }
 
 const TOPIC_WORDS: readonly string[] = ['http', 'container']
-/** Our prefix with or without its first word, and with any separators. */
+/** Matches `io.swarmctl.`, also with other separators or without `io`. */
 const OWN_WORD = /^(?:[a-z]{1,3}[._-]?)?swarmctl[._-]?(.+)$/is
-/** The same with another word, which may be a slip. */
+/** Matches a similar prefix with another word in place of `swarmctl`, which may be a typo. */
 const OTHER_WORD = /^(?:[a-z]{1,3}[._-])?([a-z]{7,10})[._-](.+)$/is
-/** The most words before the variable part of a family's label. */
+/** The maximum number of words before the variable part of a label (see `Setting.label`). */
 const MAX_FIXED_WORDS = 2
 
-/** What follows our prefix, however that is mistyped; undefined if the label has another prefix. */
+/** The part of the label after `io.swarmctl.` or a misspelling of it; undefined if the label has an unrelated prefix. */
 export function nameAfterPrefix(label: string): string | undefined {
   const own = OWN_WORD.exec(label)?.[1]
   if (own !== undefined) return own
@@ -30,11 +30,11 @@ export function nameAfterPrefix(label: string): string | undefined {
   return suggestions(word, ['swarmctl']).length > 0 ? name : undefined
 }
 
-/** The setting may be one of another scope. */
+/** The result may be a setting of another scope. */
 export function meantSetting(scope: Scope, label: string): Meant | undefined {
   const name = nameAfterPrefix(label)
   if (name === undefined) return undefined
-  // Where two settings have one spelling, the later one counts.
+  // If two settings have the same spelling, the later one wins, so the settings of this scope are sorted last.
   const rows = SETTINGS.filter(({ writer }) => !writer).sort(
     (a, b) => Number(a.scopes.includes(scope)) - Number(b.scopes.includes(scope)),
   )
@@ -51,7 +51,7 @@ export function meantSetting(scope: Scope, label: string): Meant | undefined {
       )
 }
 
-/** Compares only the fixed words of each family, and keeps the rest of the name. */
+/** For labels with a variable part: compares only the fixed words, and keeps the rest of the name. */
 function meantMember(name: string, families: readonly Spelling[]): Meant | undefined {
   const typed = name.split('.')
   for (let count = 1; count <= MAX_FIXED_WORDS; count++) {

@@ -1,4 +1,4 @@
-// What it takes to set a label: a role, the right to what it names, and a feature level.
+// What is required to set a label: a role and a feature level.
 
 import { hasDays } from '../../lib/go-text/units.ts'
 import { LEVELS } from '../feature-levels.ts'
@@ -23,8 +23,8 @@ export function labelsOfService({ Labels = {}, TaskTemplate }: ServiceSpec): rea
 }
 
 /**
- * The least role that may set the label to this text; undefined for a label that is not ours. An unknown name or an invalid value is for
- * admins, because another version may give it a meaning.
+ * The minimum role that may set the label to this value; undefined if it is not a swarmctl label. An unknown name or an invalid value
+ * requires an admin, because another version may give it a meaning.
  */
 export function roleFor(scope: Scope, label: string, text: string): Role | undefined {
   if (!/^io\.swarmctl[.-]/i.test(label)) return undefined
@@ -44,7 +44,7 @@ export function levelFor(
   if (!setting) return undefined
   const { level, newerValues } = setting
   const what = `label ${label}`
-  // In a setting that is a name, `7d` stays text.
+  // `7d` is a duration only if the setting parses to a number. In another setting it may be a name.
   if (hasDays(text) && typeof validValue(setting, label, text) === 'number') {
     return { level: Math.max(level, LEVELS.days), what: `${what} with days or weeks` }
   }

@@ -112,7 +112,7 @@ export const PROXY = {
   }),
 }
 
-/** The proxy overwrites the client's header, so it must not be one with another meaning. */
+/** The proxy overwrites the header that carries the client's address, so that header must not have another meaning. */
 function isReserved(header: string): boolean {
   return /^(?:content-|accept-|if-|sec-|proxy-|transfer-|cache-|keep-alive$|user-agent$|x-forwarded-(?!for$))/i.test(
     header,

@@ -1,4 +1,4 @@
-// Why the API refuses a label: its value is invalid, or its name is unknown where a mistake must not pass.
+// Why the API refuses a label: its value is invalid, or its name is unknown and a typo there would be too harmful for a mere warning.
 
 import type { Labels } from '../spec.ts'
 import { CONTAINER_LABEL_PREFIX } from './containers.ts'
@@ -36,7 +36,7 @@ export function settingProblem(scope: Scope, label: string, text: string): strin
 export function nameProblem(scope: Scope, label: string): string | undefined {
   if (scope === 'cluster' && label.startsWith(SETTING_PREFIX))
     return `there is no such setting; the settings are ${namesIn(scope)}`
-  // The user would have no copies, and no sign of that.
+  // With a typo in these labels, the volume would have no copies, and the user would not notice.
   if (scope === 'volume' && /^io\.swarmctl\.(cop|writer|fenc)/i.test(label))
     return `there is no such label; volumes have ${namesIn(scope)}`
   if (scope !== 'service') return undefined

@@ -51,7 +51,7 @@ export const ROUTES = row({
   role: 'deployer',
 })
 
-/** By the name after `io.swarmctl.http.`. */
+/** Keyed by the name after `io.swarmctl.http.`. */
 export const ROUTE_OPTIONS = {
   redirect: row({
     label: 'io.swarmctl.http.redirect',

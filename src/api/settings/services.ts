@@ -96,7 +96,7 @@ export const SERVICE = {
     label: 'io.swarmctl.restart.max-delay',
     help: 'the longest delay between restarts of a failing task; 0s: the delay does not grow, as in Docker',
     format: LONG_DURATION,
-    // The cause of the failures is often another service, and nothing tells when that one is back.
+    // Kept short, because the failures are often caused by another service, and nothing signals when that service is back.
     byDefault: '15s',
     role: 'deployer',
   }),

@@ -1,5 +1,5 @@
-// A setting is a label that swarmctl gives a meaning. Docker's specs have no fields for our features, and Docker's clients keep all
-// labels when they change a spec.
+// A setting is a label that has a meaning for swarmctl. Labels are used because Docker's specs have no fields for our features, and
+// Docker's clients keep all labels when they change a spec.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import type { Role } from '../rbac/rights.ts'
@@ -7,7 +7,7 @@ import type { Labels } from '../spec.ts'
 
 export const SETTING_PREFIX = 'io.swarmctl.'
 
-/** What carries a label. `volume` includes the volume options of a mount; `endpoint` is a container's attachment to a network. */
+/** The kind of object that has the label. `volume` includes a mount's volume options; `endpoint` is a network attachment. */
 export type Scope =
   | 'cluster'
   | 'service'
@@ -30,9 +30,9 @@ export interface Format<T> {
 }
 
 export interface Setting<T = unknown> {
-  /** In a family of labels, a word in capitals stands for the part that varies. */
+  /** For a family of labels, such as one label per network, a word in capitals stands for the part that varies. */
   readonly label: string
-  /** the labels of a family, or further spellings of one label */
+  /** matches the labels of a family, or other spellings of a single label */
   readonly pattern?: RegExp
   readonly scopes: readonly Scope[]
   /** one line */
@@ -40,7 +40,7 @@ export interface Setting<T = unknown> {
   readonly format: Format<T>
   /** the value that applies without the label */
   readonly byDefault?: string
-  /** what applies without the label, in words, where `byDefault` cannot say it or is not the whole truth */
+  /** describes the default in words, if `byDefault` cannot express it fully */
   readonly unset?: string
   /** the feature level from which all managers know the label */
   readonly level: number
@@ -50,19 +50,19 @@ export interface Setting<T = unknown> {
     readonly name?: string
     has(value: NoInfer<T>, text: string): boolean
   }
-  /** the least role that may set it; labels of the cluster are always for admins */
+  /** the minimum role that may set the label; cluster labels always require an admin */
   readonly role: Role
-  /** values that are for admins, although `role` is lower */
+  /** values that require an admin, even if `role` is lower */
   readonly adminValues?: { readonly name: string; has(value: NoInfer<T>, text: string): boolean }
   /** the values that give a container access to its node, which only a cluster with host-access=allow accepts */
   readonly needsHostAccess?: true | ((text: string) => boolean)
   /** The value holds environment variables, so a viewer does not see it. */
   readonly holdsEnvironment?: true
-  /** It keeps clients out of a route, so the route is open if the name is mistyped. */
+  /** The label restricts access to a route, so a typo in its name leaves the route open. */
   readonly guards?: true
-  /** Only `swarm init` accepts it. The text says how to make the change later. */
+  /** Set if only `swarm init` accepts the label. The text tells users how to make the change later. */
   readonly later?: string
-  /** A program of ours writes it, so completion does not offer it. */
+  /** The program that writes the label. Shell completion does not offer such labels. */
   readonly writer?: 'swarmd' | 'swarmctl'
 }
 
@@ -80,7 +80,7 @@ export interface RowMaker {
   <T>(row: Row<T>): Setting<T>
 }
 
-/** Makes the rows of one topic. A row that names no role is for admins. */
+/** Returns a function that builds the settings of one topic from common fields. The default role is admin. */
 export function rowMaker(common: Common): RowMaker {
   return (<T>(row: Row<T>): Setting<T> => ({ role: 'admin', ...common, ...row })) as RowMaker
 }

@@ -32,18 +32,18 @@ export function settingsIn(scope: Scope): readonly Setting[] {
   return SETTINGS.filter(({ scopes, writer }) => scopes.includes(scope) && !writer)
 }
 
-/** The rows with this label, in any scope. */
+/** The settings with this label, in any scope. */
 export function settingsNamed(label: string): readonly Setting[] {
   return BY_LABEL.get(label) ?? FAMILIES.filter(({ pattern }) => pattern?.test(label))
 }
 
-/** The row that gives the label its meaning in this scope; undefined if it has none there. */
+/** The setting for the label in this scope; undefined if there is none. */
 export function settingOf(scope: Scope, label: string): Setting | undefined {
   const name = scope === 'service' && isRouteOption(label) ? HTTP_LABEL + label.slice(HTTP_LABEL.length) : label
   return settingsNamed(name).find(({ scopes }) => scopes.includes(scope))
 }
 
-/** The proxy reads this prefix in any letter case, so that a slip there cannot turn a guard off. */
+/** The prefix is case-insensitive, so that a typo in its case cannot disable an access check. */
 export function isRouteOption(label: string): boolean {
   return label.slice(0, HTTP_LABEL.length + 1).toLowerCase() === `${HTTP_LABEL}.`
 }

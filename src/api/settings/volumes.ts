@@ -80,7 +80,7 @@ export const VOLUME = {
       [],
       (text) => text.length <= MAX_HOOK_LENGTH,
     ),
-    // It runs in whichever task uses the volume, which may be an admin's privileged one.
+    // The hook runs in whichever task uses the volume, which may be a privileged task of an admin.
     role: 'admin',
   }),
   wait: row({

@@ -7,11 +7,11 @@ import { HTTP_LABEL } from './routes.ts'
 import { type Scope, SETTING_PREFIX } from './setting.ts'
 import { isRouteOption, settingOf, settingsNamed, TOPICS } from './table.ts'
 
-/** Ends a warning about a label that was meant to keep clients out. */
+/** Appended to a warning about a label that was meant to restrict access. */
 export const ROUTES_ARE_OPEN = 'Without this guard, the routes are open'
 
 const MAX_WARNINGS = 8
-/** Each one is compared with all settings. */
+/** Limits the unknown labels that are examined, because each is compared with all settings. */
 const MAX_SUSPECTS = 64
 const GUARD_WORDS = /auth|allow|whitelist/i
 
@@ -34,7 +34,7 @@ interface Mistake {
   readonly leavesOpen: boolean
 }
 
-/** @param stored labels that got their warning when they were written */
+/** @param stored existing labels, which are skipped because they got their warning when they were written */
 export function labelWarnings(scope: Scope, labels: Labels | undefined, stored: Labels = {}): readonly string[] {
   return textsOf(mistakesIn(scope, labels, scope === 'service' ? labels : {}, (label) => !Object.hasOwn(stored, label)))
 }
@@ -50,7 +50,7 @@ export function serviceLabelWarnings(spec: ServiceSpec, before: ServiceSpec = {}
   const mistakes = labelsOfService(spec).flatMap(({ scope, labels }) =>
     mistakesIn(scope, labels, spec.Labels, (label) => {
       const isStored = stored.some((one) => one.scope === scope && Object.hasOwn(one.labels, label))
-      // Some stack files repeat all labels on the containers, and the proxy's labels there have a warning of their own.
+      // Skips container labels that repeat a service label, as some stack files do, and proxy labels, which have their own warning.
       const isTold = scope === 'container' && (Object.hasOwn(spec.Labels ?? {}, label) || isRouteOption(`${label}.`))
       return !isStored && !isTold
     }),

@@ -155,7 +155,7 @@ export function object<T extends object>(fields: Fields<T>): Decoder<T> {
   }
 }
 
-/** Whether an absent value stays absent. Requests leave out most fields, and their decoders then need no call. */
+/** Whether the decoder returns undefined for an absent value. If so, it can be skipped for the many fields that requests omit. */
 function acceptsAbsence(decoder: Decoder<unknown>): boolean {
   try {
     return decoder(undefined, '') === undefined

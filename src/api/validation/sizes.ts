@@ -1,5 +1,5 @@
-// Limits for the size of specs. They come before all other checks, whose work grows with that size. An object that an earlier version has
-// stored may be beyond a limit: it can be updated as long as it does not grow further.
+// Size limits for specs. They are checked first, because the cost of all other checks grows with the size. An object that an earlier
+// version stored may exceed a limit: it can be updated as long as it does not grow further.
 
 import { encodeTransient } from '../../lib/encoding/codec.ts'
 import { LIMITS } from '../limits.ts'

@@ -1,6 +1,6 @@
-// What the leader tells nodes to do with volumes. Each command has its own tunnel. The node answers with notes, of which `done` or `failed`
-// is the last; the leader then closes the tunnel. The bytes of `send` and `receive` travel on the `link` that these commands name
-// (api/links/commands.ts). Without one, the leader passes them between the two tunnels.
+// The leader's volume commands to nodes. Each command has its own tunnel. The node answers with notes (out-of-band messages), ending with
+// `done` or `failed`; the leader then closes the tunnel. The data of `send` and `receive` travels over the `link` that these commands name
+// (api/links/commands.ts). Without a link, the leader relays the data between the two tunnels.
 
 import type { Labels } from '../spec.ts'
 import type { Lineage } from './lineage.ts'
@@ -10,7 +10,7 @@ import type { RequiredVolume, VolumeStorage } from './record.ts'
 export const ALIVE_EVERY_MS = 5_000
 export const MAX_VOLUMES_PER_NODE = 20_000
 
-/** A volume on the node that has it. `id` is the record's, and names the volume's copies on other nodes. */
+/** A volume on its own node. `id` is the id of its record in the store, and also identifies its copies on other nodes. */
 export interface SourceVolume extends RequiredVolume {
   readonly id: string
 }
@@ -21,9 +21,9 @@ export type VolumeCommand =
   /** Runs a shell command in one container that writes to the volume. */
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
   /**
-   * Keeps the volumes unchanged from the node's note `held` to the leader's note `release`, and answers with the length of the pause in
-   * milliseconds. With a `maxPauseMs` of 0, no container may write to the volumes; with more, the pause ends as soon as `send` has read them all.
-   * `holders` and `history` go into the lineages.
+   * Keeps the volumes unchanged from the node's `held` note until the leader's `release` note, and returns the length of the pause in
+   * milliseconds. If `maxPauseMs` is 0, no container may be writing to the volumes; otherwise writers are paused until `send` has read all
+   * volumes. `holders` and `history` are recorded in the lineages.
    */
   | {
       readonly kind: 'hold'
@@ -41,8 +41,8 @@ export type VolumeCommand =
       readonly link?: string
     }
   /**
-   * Updates the node's unfinished copy. Generations before `keep` may be reused for it, if a later one covers them. `isLive`: the volume is
-   * not held. `pauses`: containers will wait for this pass, so the node does what it can before its note `ready`.
+   * Updates the node's unfinished copy. It may reuse a generation before `keep` if a later generation has all its writes. `isLive`: the
+   * volume is not held. `pauses`: containers are paused during this pass, so the node prepares as much as it can before it sends `ready`.
    */
   | {
       readonly kind: 'receive'
@@ -52,11 +52,11 @@ export type VolumeCommand =
       readonly link?: string
       readonly pauses?: boolean
     }
-  /** Turns the unfinished copy into a whole one. */
+  /** Marks the unfinished copy as complete. */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
   /**
-   * Turns a whole copy into the volume, and answers with its lineage. Other data under that name is kept as `keepAs`. With `isKept`,
-   * the copy becomes a kept volume and begins no branch. Idempotent.
+   * Turns a complete copy into the volume, and returns its lineage. Existing data under that name is renamed to `keepAs`. With `isKept`,
+   * the copy becomes a kept volume (KEPT_LABEL) and starts no new branch. Idempotent.
    */
   | {
       readonly kind: 'install'
@@ -68,7 +68,7 @@ export type VolumeCommand =
       readonly replaces?: readonly Lineage[]
       readonly history?: string
     }
-  /** Makes the data of `volume` the one that replaces others, under the name `name`. Other data under that name is kept as `keepAs`. */
+  /** Makes `volume` the valid data under `name`, superseding `replaces`. Existing data under that name is renamed to `keepAs`. */
   | {
       readonly kind: 'choose'
       readonly volume: RequiredVolume
@@ -77,10 +77,10 @@ export type VolumeCommand =
       readonly replaces: readonly Lineage[]
       readonly history: string
     }
-  /** Renames the volume if it has this stamp. Idempotent. */
+  /** Renames the volume to `keepAs` if its stamp matches. Idempotent. */
   | { readonly kind: 'rename'; readonly volume: RequiredVolume; readonly keepAs: string }
   | { readonly kind: 'remove'; readonly name: string }
-  /** Deletes the copies of a volume on the node: all, or those that `coveredBy` covers. */
+  /** Deletes the node's copies of a volume: all of them, or only those whose writes are all contained in `coveredBy`. */
   | { readonly kind: 'drop'; readonly id: string; readonly coveredBy?: Lineage | undefined }
 
 export type Command<K extends VolumeCommand['kind']> = Extract<VolumeCommand, { kind: K }>
@@ -96,17 +96,17 @@ export type VolumeNote =
   | { readonly kind: 'done'; readonly result?: unknown }
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }
 
-/** The files whose content has to be compared even if size and time are equal. */
+/** The files whose content must be compared even if their size and modification time are unchanged. */
 export interface Changes {
   /** relative paths, each followed by a zero byte; undefined: all files */
   readonly paths: Uint8Array | undefined
-  /** absent from an older sender, whose `paths` lack the files below renamed folders */
+  /** true: `paths` includes the files below renamed folders; absent from an older sender */
   readonly seesRenames?: boolean
   /** The sender offers to compare large files block by block (worker/volumes/blocks/frames.ts). An older receiver ignores that. */
   readonly blocksFormat?: number
   /** the `sinceMs` of the next transfer */
   readonly untilMs: number
-  /** of the copy; only while the volume is held */
+  /** the lineage of the copy; only set while the volume is held */
   readonly lineage?: Lineage | undefined
 }
 
@@ -118,7 +118,7 @@ export interface Progress {
 
 export interface Inventory {
   readonly volumes: readonly FoundVolume[]
-  /** the node's copies, by record; an unfinished copy has no generation */
+  /** the node's copies, grouped by volume record; an unfinished copy has no generation */
   readonly copies: readonly FoundCopies[]
   /** why the node cannot send or receive volumes; empty if it can */
   readonly problem: string
@@ -136,9 +136,9 @@ export interface FoundVolume extends RequiredVolume {
   readonly isEmpty: boolean
   /** -1 if unknown */
   readonly sizeBytes: number
-  /** undefined if the node's swarmd is too old, or the volume is no plain directory */
+  /** undefined if the node's swarmd is too old, or the volume is not a plain directory */
   readonly lineage?: Lineage | undefined
-  /** the size of the files that have just changed, which a copy reads during its pause; undefined if not measured */
+  /** size of the recently changed files, which a copy must read while writers are paused; undefined if not measured */
   readonly busyBytes?: number | undefined
 }
 
@@ -149,7 +149,7 @@ export interface FoundCopies {
   readonly details?: readonly { readonly takenAt: string; readonly lineage?: Lineage | undefined }[] | undefined
 }
 
-/** Ends the name of a kept volume that was made of a copy. */
+/** Name suffix of a kept volume that was created from a copy. */
 export const KEPT_COPY_SUFFIX = '-copy'
 
 /** The name for replaced data, such as `shop_data.lost-20260301-120000`. */

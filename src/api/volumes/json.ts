@@ -22,7 +22,7 @@ export interface VolumeJson {
     readonly TakenAt: string
     readonly PauseMs: number
   }[]
-  /** nodes on which a requested copy is not whole yet */
+  /** nodes on which a requested copy is not complete yet */
   readonly CopyRequests: readonly string[]
   readonly Move?: {
     readonly NodeID: string
@@ -33,14 +33,14 @@ export interface VolumeJson {
     readonly Warning?: string
   }
   readonly Transfer?: TransferJson
-  /** present while a task that returns to the volume does not run yet */
+  /** set while a task that will use the volume again is not running yet */
   readonly Starting?: true
   readonly Recovery?: { readonly From: string; readonly TakenAt: string; readonly LostAt: string; readonly At: string }
-  /** when a writer last had the data, as its node says; absent if unknown */
+  /** when a writer last used the volume, as its node reports; absent if unknown */
   readonly WrittenAt?: string
   /** `node/name` of the data that has diverged from this volume */
   readonly DivergedFrom?: readonly string[]
-  /** `Node`: where the attempt has failed, or empty if none was possible; absent under an older leader */
+  /** `Node`: where the attempt failed, or empty if no attempt was possible; absent under an older leader */
   readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string; readonly Node?: string }
 }
 
@@ -48,7 +48,7 @@ export interface TransferJson {
   readonly Bytes: number
   readonly Percent: number
   readonly ElapsedMs: number
-  /** why the data passes through the leader; empty if it goes from node to node, and absent under an older leader */
+  /** why the data is relayed through the leader; empty for a direct transfer, and absent under an older leader */
   readonly Detour?: string
 }
 
@@ -64,14 +64,14 @@ export interface VolumeCheckJson {
   readonly Problems: readonly string[]
   /** how long the next copy or backup of each volume in use will pause its containers; absent under an older leader */
   readonly Pauses?: readonly { readonly Volume: string; readonly ExpectedMs: number; readonly MaxMs: number }[]
-  /** what a user should know, although nothing has failed */
+  /** information for the user that is not about a failure */
   readonly Notes?: readonly string[]
 }
 
 export interface VolumePruneJson {
   readonly Deleted: readonly string[]
   readonly Errors: readonly string[]
-  /** the kept volumes that were not deleted, because no volume on a node that answers has all their writes */
+  /** the kept volumes that were not deleted, because no volume on a reachable node contains all their writes */
   readonly Spared?: readonly string[]
 }
 

@@ -13,11 +13,11 @@ export const COPY_MAX_PAUSE_LABEL = VOLUME.copyMaxPause.label
 export const COPY_MAX_AGE_LABEL = VOLUME.copyMaxAge.label
 export const WRITERS_LABEL = VOLUME.writers.label
 
-/** swarmd sets it on a volume that holds replaced data. The value is the original name. */
+/** swarmd sets this label on a kept volume, which preserves data that was replaced. The value is the original volume name. */
 export const KEPT_LABEL = 'io.swarmctl.kept-from'
 
 const LEAST_MAX_AGE_MS = 900_000
-/** By default, a copy may miss two refreshes and still take over. */
+/** By default, a copy may miss two refreshes and still be used for a failover. */
 const PERIODS_OF_MAX_AGE = 3
 
 export interface CopySettings {
@@ -47,7 +47,7 @@ export function copySettings(labels: Labels): CopySettings {
   }
 }
 
-/** What the labels of a mount, its service and the cluster say about returning to the data; undefined if none says anything. */
+/** Whether the mount's, service's or cluster's labels keep tasks on the node with their data; undefined if no label decides it. */
 export function labelledToStay(
   isBind: boolean,
   mount: Labels,

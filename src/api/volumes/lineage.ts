@@ -1,66 +1,66 @@
-// What data says about itself. A node stores a lineage beside each volume, copy and kept volume, and the store is only an index of them: a
-// store can be older than the disks, after a restore. Comparing two lineages needs no clock.
+// A lineage records the ancestry of a volume's data. A node stores one beside each volume, copy and kept volume. The store is only an index
+// of them, because after a restore it can be older than the disks. Comparing two lineages needs no clock.
 
 import { createHash } from 'node:crypto'
 import { parseTime } from '../../lib/time/clock.ts'
 import { inItsSlot, type StandsFor } from '../hooks/step-job.ts'
 
-/** Data whose relation lies further back counts as diverged, which is the safe answer. */
+/** Ancestors that a lineage remembers. Data whose common ancestor is older counts as diverged, which is the safe answer. */
 const MAX_PAST = 32
 const MAX_WRITERS = 16
 export const MAX_HOLDERS = 16
 const MAX_TEXT = 255
-/** Each new state costs a write to the store. */
+/** Minimum interval between new states of a volume in use, because each new state costs a write to the store. */
 const STATE_EVERY_MS = 60_000
 
 export interface Lineage {
   /** the same in all data that descends from one volume */
   readonly line: string
-  /** Data begins a new branch when it becomes a volume: by a move, a recovery, an archive or a user's choice. So does kept data that changes. */
+  /** A new branch starts when data becomes a volume (by a move, recovery, archive or user's choice), and when kept data changes. */
   readonly branch: string
-  /** Rises whenever the data may have changed. 0: the branch has nothing but the data that it began with. */
+  /** Increases whenever the data may have changed. 0: the branch still has only its initial data. */
   readonly state: number
-  /** how often the cluster has given this branch to a writer */
+  /** how many times the cluster has given a task write access to this branch */
   readonly grants: number
   /** the branches that this one replaces, its parent first */
   readonly past: readonly PastBranch[]
-  /** the volume's name, which a copy or a kept volume does not have itself */
+  /** the volume's name; a copy or a kept volume is stored under a different name */
   readonly name: string
-  /** The lineage is valid only beside a volume with this stamp, because an older swarmd replaces data without it. */
+  /** The lineage is valid only for a volume with this stamp, because an older swarmd replaces data without updating the lineage. */
   readonly stamp: string
-  /** the slots that have written last, the latest first */
+  /** the slots that wrote most recently, the latest first */
   readonly writers: readonly { readonly service: string; readonly slot: number }[]
-  /** when a writer last had the data (RFC 3339, the node's clock); empty if unknown */
+  /** when a writer last used the data (RFC 3339, the node's clock); empty if unknown */
   readonly writtenAt: string
   /** when the data was last copied or installed (RFC 3339, the node's clock); empty: never */
   readonly stillAt: string
   /** ids of the nodes with copies, on which a later branch may have begun */
   readonly holders: readonly string[]
-  /** the last history of the cluster (`Cluster.history`) that has treated this branch as the valid one */
+  /** the last `Cluster.history.id` under which this branch was the valid one */
   readonly history: string
 }
 
 export interface PastBranch {
   readonly branch: string
-  /** the data has that branch's writes up to this state; -1: none of them */
+  /** the data contains that branch's writes up to this state; -1: none of them */
   readonly state: number
-  /** the grants of that branch that were known when it was replaced; -1: it was not replaced */
+  /** that branch's known `grants` when it was replaced; -1: it was not replaced */
   readonly grants: number
 }
 
-/** The lineage of a volume that has none yet. Nodes and managers derive the same. */
+/** The initial lineage of a volume. It is deterministic, so nodes and managers compute the same value. */
 export function firstLineage(name: string, stamp: string): Lineage {
   const unknown = { past: [], writers: [], writtenAt: '', stillAt: '', holders: [], history: '' }
   const branch = branchOf(name, stamp)
   return { line: branch, branch, state: 1, grants: 0, name, stamp, ...unknown }
 }
 
-/** Volumes that have moved together have the same stamp. */
+/** Includes a hash of the name, because volumes that moved together have the same stamp. */
 export function branchOf(name: string, stamp: string): string {
   return `${stamp}-${createHash('sha256').update(name).digest('hex').slice(0, 8)}`
 }
 
-/** Before a task's container starts. The task of a global service is no slot's: the scheduler has not chosen its node. */
+/** Records a grant before a task's container starts. A global task is not listed in `writers`: the scheduler did not choose its node. */
 export function granted(
   lineage: Lineage,
   task: {
@@ -78,8 +78,8 @@ export function granted(
 }
 
 /**
- * When a survey finds a writer running. A new state lets the cluster notice a disk that is set back to before it. Under a new history, the
- * writer counts as a new grant: its writes are no longer those of a node that was cut off.
+ * The lineage after a survey has found a running writer. A new state lets the cluster detect a disk that is later reverted. Under a new
+ * `Cluster.history`, the writer counts as a new grant, so its writes are no longer treated as those of a partitioned node.
  */
 export function confirmed(lineage: Lineage, history: string, at: string): Lineage {
   if (lineage.history !== history && history !== '')
@@ -93,8 +93,8 @@ export function changed(lineage: Lineage): Lineage {
 }
 
 /**
- * Before kept data changes. States can be compared only while one disk raises them, and a kept copy has the branch of its original. The new
- * branch replaces nothing that the old one did not.
+ * Starts a new branch before kept data changes. A kept copy shares the branch of its original, but states are comparable only while a
+ * single disk increments them. The new branch replaces nothing that the old one did not.
  */
 export function branchedOff(kept: Lineage): Lineage {
   const branch = `${kept.stamp}-kept`
@@ -104,9 +104,9 @@ export function branchedOff(kept: Lineage): Lineage {
 }
 
 /**
- * When the volume is held for a copy: the lineages of the copy and of the volume. Each copy gets a state of its own, because programs
- * outside the cluster may have written since the last one.
- * @param isWritten a writer continues after the copy
+ * The lineages of the copy and of the volume, when the volume is held for a copy. Each copy gets a new state, because programs outside the
+ * cluster may have written since the last copy.
+ * @param isWritten whether a writer continues after the copy
  */
 export function captured(
   lineage: Lineage,
@@ -122,7 +122,7 @@ export interface Branching extends Pick<Lineage, 'branch' | 'stamp' | 'history' 
   readonly replaces: readonly Lineage[]
 }
 
-/** When a copy becomes the volume. Nobody knows which writes a copy without a lineage has. */
+/** The lineage after a copy becomes the volume. If the copy has no lineage, it is unknown which writes it contains. */
 export function installed(name: string, copy: Lineage | undefined, branching: Branching): Lineage {
   return copy ? branched(copy, branching) : unpacked(name, branching)
 }
@@ -135,7 +135,7 @@ function branched(parent: Lineage, { replaces, ...given }: Branching): Lineage {
   const past = new Map<string, PastBranch>()
   const lacking = replaces.map((lineage) => own(lineage).map((one) => ({ ...one, state: -1 })))
   const [first, ...earlier] = own(parent)
-  // The replaced branches themselves come before all older ones, which the limit may cut.
+  // The directly replaced branches come before older ancestors, so that MAX_PAST drops the older ones first.
   for (const one of [first!, ...lacking.map(([head]) => head!), ...earlier, ...lacking.flat()]) {
     const { state = -1, grants = 0 } = past.get(one.branch) ?? {}
     past.set(one.branch, { ...one, state: Math.max(state, one.state), grants: Math.max(grants, one.grants) })
@@ -143,12 +143,12 @@ function branched(parent: Lineage, { replaces, ...given }: Branching): Lineage {
   return { ...parent, ...given, state: 0, grants: 0, holders: [], past: [...past.values()].slice(0, MAX_PAST) }
 }
 
-/** When a user says that this data is the valid one. */
+/** The lineage after a user has chosen this data as the valid version. */
 export function chosen(parent: Lineage, branching: Branching): Lineage {
   return { ...branched(parent, branching), state: 1, grants: 1 }
 }
 
-/** When an archive replaces the data. The new branch has none of the writes of the old ones. */
+/** The lineage after an archive replaces the data. The new branch contains none of the writes of the old branches. */
 export function unpacked(name: string, branching: Branching): Lineage {
   const fresh = firstLineage(name, branching.stamp)
   const { line, writers } = branching.replaces[0] ?? fresh
@@ -156,7 +156,7 @@ export function unpacked(name: string, branching: Branching): Lineage {
   return { ...rest, past: past.slice(1), writtenAt: branching.stillAt }
 }
 
-/** Whether the volume has an earlier state than it once had, because somebody has put an older disk or snapshot in its place. */
+/** Whether the volume was reverted to an earlier state, for example by restoring an older disk or snapshot. */
 export function isSetBack(found: Lineage, known: Pick<Lineage, 'branch' | 'state'>): boolean {
   return found.branch === known.branch && found.state < known.state
 }
@@ -169,25 +169,25 @@ export function contains(one: Lineage, other: Lineage): boolean {
   return has(other) || (other.state === 0 && parent !== undefined && has(parent))
 }
 
-/** Whether the cluster has replaced `other` by `one`, and has not given `other` to a writer since. */
+/** Whether the cluster has replaced `other` with `one`, and no task was granted write access to `other` since. */
 export function replaces(one: Lineage, other: Lineage): boolean {
   return one.past.some(({ branch, grants }) => branch === other.branch && grants >= other.grants)
 }
 
-/** Whether `one` was made of `other` and never used. The move that made it may have failed at its last step. */
+/** Whether `one` was created from `other` and never used, as after a move that failed at its last step. */
 export function isSpareOf(one: Lineage, other: Lineage): boolean {
   return one.state === 0 && one.past[0]?.branch === other.branch
 }
 
 /**
- * Whether deleting the copy `older` loses nothing while `newer` stays. Copies of one volume that an older swarmd has made, or that
- * stem from before its upgrade, follow each other without a lineage.
+ * Whether the copy `older` can be deleted without loss as long as `newer` is kept. Copies without a lineage come from an older swarmd; the
+ * newer copy is then assumed to contain the older one.
  */
 export function covers(newer: Lineage | undefined, older: Lineage | undefined): boolean {
   return !newer || !older || contains(newer, older)
 }
 
-/** The generations before `keep` that a later one covers, so that the next copy may overwrite them. */
+/** The generations before `keep` whose writes a remaining generation also has, so that the next copy may overwrite them. */
 export function reusableGenerations(copies: ReadonlyMap<number, Lineage | undefined>, keep: number): readonly number[] {
   const staying = [...copies].filter(([generation]) => generation >= keep)
   return [...copies]
@@ -195,7 +195,7 @@ export function reusableGenerations(copies: ReadonlyMap<number, Lineage | undefi
     .map(([generation]) => generation)
 }
 
-/** Reads a lineage from a disk or from another node; undefined if the value is none. */
+/** Parses a lineage from a disk or from another node; undefined if the value is not a valid lineage. */
 export function parseLineage(value: unknown): Lineage | undefined {
   const given = (value ?? {}) as Lineage
   const { line, branch, state, grants, past, name, stamp, writers, writtenAt, stillAt, holders, history } = given

@@ -1,5 +1,5 @@
-// What the cluster stores about a volume: an index of what the nodes' disks say (lineage.ts), and the claims of slots. A record follows the
-// data: a move changes its node in one transaction. Volumes of the same name on different nodes have different records.
+// What the cluster stores about a volume: an index of the lineages on the nodes' disks (lineage.ts), and the claims of slots.
+// The record moves with the data: a move changes its node in one transaction. Same-named volumes on different nodes have separate records.
 
 import type { Labels } from '../spec.ts'
 import type { Lineage } from './lineage.ts'
@@ -11,35 +11,35 @@ export interface VolumeRecord {
   readonly storage: VolumeStorage
   /** `expected`: a task will create the volume. `missing`: somebody has removed the volume from its engine. */
   readonly presence: 'expected' | 'present' | 'missing'
-  /** A random text that the node keeps beside the data. It tells the volume from a later one of the same name. Empty if unknown. */
+  /** A random id that the node stores beside the data, to distinguish the volume from a later one of the same name. Empty if unknown. */
   readonly stamp: string
-  /** While the volume is missing: its node has other or older data under the name. */
+  /** Only while the volume is missing: true if its node has different or older data under the same name. */
   readonly isReplaced?: boolean | undefined
-  /** That data, if it has a lineage. It gets a record of its own when this one leaves the node. */
+  /** With `isReplaced`: the lineage of that other data, if any. That data gets its own record when this record leaves the node. */
   readonly replacement?: Lineage | undefined
   /** as the node has last reported it; undefined if the node's swarmd is too old */
   readonly lineage?: Lineage | undefined
   /**
-   * Set while `nodeId` names no node of the cluster. `node`: it is the host name of a node that an import expects. `copies`: the volume's node
-   * is unknown, and at most copies of it were found.
+   * Set while `nodeId` is not a node of the cluster. `node`: `nodeId` is the host name of a node that an import expects. `copies`: the
+   * volume's node is unknown, and only copies, if anything, were found.
    */
   readonly awaits?: 'node' | 'copies' | undefined
-  /** A restored store has not known of this data, and no slot has claimed it since. */
+  /** The data was unknown to the restored store, and no slot has claimed it since. */
   readonly isUnexplained?: boolean | undefined
-  /** ids of the nodes that had copies of the data that this volume has replaced, and had not reported since a restore */
+  /** ids of nodes that held copies of the data that this volume replaced, and that had not reported since a restore */
   readonly formerHolders?: readonly string[] | undefined
   /** `node/name` of the data that has diverged from this volume */
   readonly rivals?: readonly string[] | undefined
   /** the slots that have a claim on this volume */
   readonly slots: readonly VolumeSlot[]
-  /** The global service that has written to the volume since a slot last did. It has no claim, and no lineage names it. */
+  /** The global service that wrote to the volume after the last slot did. It has no claim, and is not listed in the lineage. */
   readonly guest?: Pick<VolumeSlot, 'service' | 'stack'> | undefined
   /** RFC 3339; empty if no task is known to have used the volume */
   readonly usedAt: string
   /** -1 if unknown */
   readonly sizeBytes: number
   readonly copies: readonly VolumeCopy[]
-  /** volumes of this name on other nodes that are no longer valid and have yet to be renamed */
+  /** outdated volumes of this name on other nodes, which still have to be renamed */
   readonly leftBehind: readonly LeftVolume[]
   /** ids of nodes on which a user has asked for a fresh copy */
   readonly copyRequests: readonly string[]
@@ -49,17 +49,17 @@ export interface VolumeRecord {
 }
 
 /**
- * `plain`: a directory of the engine, which can be copied. `fixed`: on one node, but not ours to copy, such as a device, a bind mount or a
- * plugin's volume. `shared`: every node reaches the data, or the data is temporary.
+ * `plain`: a directory of the engine, which can be copied. `fixed`: on one node, but swarmd cannot copy it, such as a device, a bind mount
+ * or a plugin's volume. `shared`: every node reaches the data, or the data is temporary.
  */
 export type VolumeStorage = 'plain' | 'fixed' | 'shared'
 
-/** The name identifies the service, so that a stack that is removed and deployed again finds its data. */
+/** The service is identified by name, so that a stack that is removed and deployed again finds its data. */
 export interface VolumeSlot {
   readonly service: string
   readonly serviceId: string
   readonly slot: number
-  /** The service's stack; empty: none. A claim that an older swarmd or an import has made does not say. */
+  /** The service's stack; empty: none. undefined in a claim that an older swarmd or an import created. */
   readonly stack?: string
   /** When the slot got its claim (RFC 3339). The slots with the oldest claims stay when a service is scaled down. */
   readonly since?: string
@@ -67,9 +67,9 @@ export interface VolumeSlot {
 
 export interface VolumeCopy {
   readonly nodeId: string
-  /** the id under which the node stores the copy, if it is not the record's: a restore has forgotten the earlier record */
+  /** the id under which the node stores the copy, if it differs from the record's id because a restore lost the earlier record */
   readonly storedAs?: string
-  /** Names the copy on its node. Generations rise, and volumes that were copied together have the same. */
+  /** Identifies the copy on its node. Generations increase, and volumes that were copied together have the same generation. */
   readonly generation: number
   /** RFC 3339; the copy contains everything that was written before this time */
   readonly takenAt: string
@@ -90,7 +90,7 @@ export interface VolumeMove {
   readonly cause: 'user' | 'drain' | 'rebalance' | 'failover' | 'recovery'
   /** `copying`: the tasks still run. `stopping`: they stop, then the rest is copied. `installing`: the copy becomes the volume. */
   readonly phase: 'copying' | 'stopping' | 'installing'
-  /** in the phase `installing`: the whole copy on the target */
+  /** in the phase `installing`: the complete copy on the target node */
   readonly copy?: VolumeCopy
 }
 
@@ -106,7 +106,7 @@ export interface VolumeProblem {
   readonly action: 'copy' | 'move' | 'rename'
   /** the other node of the failed action; empty if no node could be chosen */
   readonly nodeId: string
-  /** Another target would have failed too. */
+  /** The failure was on the source side, so another target node would have failed too. */
   readonly isOfSource?: boolean
   /** Set if the copy needed a longer pause than `maxPauseMs`, `count` times in a row. */
   readonly overrun?: { readonly count: number; readonly maxPauseMs: number }
