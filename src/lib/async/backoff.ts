@@ -15,7 +15,7 @@ export function backoffMs({ first, max, growth = 2 }: Backoff, retries: number):
   return Math.min(max, first * growth ** retries)
 }
 
-/** From half of the delay up to all of it, so that those who have failed together do not try again together. */
+/** Between 50% and 100% of the delay, so that clients that failed together do not retry together. */
 export function jitteredMs(delayMs: number, random: Random): number {
   return delayMs * (0.5 + random.float() / 2)
 }

@@ -1,9 +1,9 @@
-// Waits for something that sends no event, by looking at it again and again.
+// Waits for a condition that sends no event, by checking it repeatedly.
 
 import { type Clock, sleep } from '../time/clock.ts'
 
 export interface PollOptions {
-  /** the pause between two looks */
+  /** the pause between two checks */
   readonly everyMs: number
   /** no limit by default */
   readonly withinMs?: number
@@ -13,8 +13,8 @@ export interface PollOptions {
 type Look<T> = T | false | undefined
 
 /**
- * Looks at once, and after each pause, until `look` returns something other than false or undefined. An error of `look` ends the wait.
- * @returns that result; undefined after a look that ended too late, or if the signal has aborted
+ * Calls `look` immediately and after each pause, until it returns something other than false or undefined. Errors of `look` propagate.
+ * @returns that result; undefined if the time limit has passed or the signal has aborted
  */
 export async function poll<T>(
   clock: Clock,

@@ -7,7 +7,7 @@ export function untilAborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }))
 }
 
-/** The result of `work`; undefined as soon as `signal` aborts. The work goes on, so it must be harmless, such as a read. */
+/** The result of `work`; undefined as soon as `signal` aborts. The work is not cancelled, so it must be harmless, such as a read. */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const leave = (): void => resolve(undefined)

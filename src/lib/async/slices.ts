@@ -30,7 +30,7 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Runs many small jobs in the order of their arrival, and only a slice of them in each turn of the event loop. */
+/** Runs many small jobs in arrival order, for at most one time slice in each turn of the event loop. */
 export class SlicedQueue {
   readonly #clock: Clock
   readonly #sliceMs: number
@@ -46,7 +46,7 @@ export class SlicedQueue {
     return this.#jobs.size
   }
 
-  /** A job that waits already keeps its place. No job runs in this turn of the event loop. */
+  /** A job that is already queued keeps its position. No job runs in this turn of the event loop. */
   add(job: () => void): void {
     this.#jobs.add(job)
     this.#timer ??= this.#clock.setTimer(0, () => this.#run())

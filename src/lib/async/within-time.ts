@@ -1,4 +1,4 @@
-// Gives work a signal that aborts after a time, or with the caller's signal.
+// Runs `work` with a signal that aborts after `limitMs`, or when the caller's signal aborts.
 
 import type { Clock } from '../time/clock.ts'
 

@@ -1,4 +1,4 @@
-// Finds the circles of a directed graph in linear time (Tarjan's algorithm). It does not recurse, because a long chain would exhaust the stack.
+// Finds the cycles of a directed graph in linear time (Tarjan's algorithm). It does not recurse, as a long chain would exhaust the stack.
 
 interface Visit<T> {
   readonly vertex: T

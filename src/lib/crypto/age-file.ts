@@ -20,7 +20,7 @@ export async function sealWithPassphrase(plain: Uint8Array, passphrase: string):
   return await encrypter.encrypt(plain)
 }
 
-/** Encrypts for a public key ("age1…"). A megabyte takes 70 ms, so the process does other work after every 5 ms. */
+/** Encrypts for a public key ("age1…"). A megabyte takes 70 ms, so this yields to the event loop about every 5 ms. */
 export async function sealInSlices(plain: Uint8Array, recipient: string, clock: Clock): Promise<Buffer> {
   const encrypter = new Encrypter()
   encrypter.addRecipient(recipient)

@@ -1,6 +1,6 @@
-// A checksum inside the text of a small file, where versions that know none ignore it: as the first field of a JSON object, or as a further
-// field `:…` of another text's first line. `JSON.stringify` never spaces a field like this one. So if an older version or a person writes
-// the file again, it has no checksum instead of a wrong one.
+// Embeds a checksum in a small text file, at a place that older versions ignore: as the first field of a JSON object, or as an extra field
+// `:…` in the first line of other text. The JSON field has spacing that `JSON.stringify` never produces. So a file that an older version or
+// a person rewrites has no checksum instead of a wrong one.
 
 import { createHash } from 'node:crypto'
 
@@ -13,8 +13,8 @@ const IN_JSON = /^(\{) "check": "(\d{1,15})-([0-9a-f]{16})",/
 const IN_LINE = /^([^{\n][^\n]*):(\d{1,15})-([0-9a-f]{16})(?=\n|$)/
 
 /**
- * @param text a JSON object, or lines; white space at its end does not count
- * @param serial tells which of two versions of a file is newer
+ * @param text a JSON object, or lines; trailing white space is ignored
+ * @param serial a counter that identifies the newer of two versions of a file
  */
 export function withChecksum(text: string, serial = 0): string {
   if (text.trimEnd() === '{}') return text
@@ -29,7 +29,7 @@ export function checked(stored: string): Checked {
   return isIntact ? { kind: 'intact', serial: Number(serial) } : { kind: 'damaged' }
 }
 
-/** As `JSON.parse`, without the checksum's field. The error never shows the text, which may be a key. */
+/** Like `JSON.parse`, but verifies and removes the checksum. The error never quotes the text, which may be a key. */
 export function parseChecked(stored: string): unknown {
   if (checked(stored).kind === 'damaged') throw new Error('its checksum is wrong')
   try {

@@ -13,7 +13,7 @@ export function encode(value: unknown): Uint8Array {
   return new Uint8Array(packr.pack(value))
 }
 
-/** Like `encode` without its copy, for bytes that are used at once and not kept. */
+/** Like `encode`, but returns a view of the pool instead of a copy. For bytes that are used immediately and not kept. */
 export function encodeTransient(value: unknown): Uint8Array {
   return packr.pack(value)
 }
@@ -26,7 +26,7 @@ export function decode(bytes: Uint8Array): unknown {
   return unpack(packr, bytes)
 }
 
-/** Like `decode` without its copies: bytes in the result are views of the input, so they must not be kept. */
+/** Like `decode`, but bytes in the result are views of the input instead of copies, so they must not be kept. */
 export function decodeTransient(bytes: Uint8Array): unknown {
   return unpack(viewing, bytes)
 }

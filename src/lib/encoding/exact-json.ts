@@ -45,7 +45,7 @@ export function parseExactJson(text: string): unknown {
   })
 }
 
-/** Like JSON.stringify, but writes an object `{ Digits: '…' }` as an integer with exactly these digits. */
+/** Like JSON.stringify, but writes each rounded integer with its exact digits from `Digits`, and omits `Digits` itself. */
 export function writeExactJson(value: unknown): string {
   const text = JSON.stringify(value)
   if (!text?.includes('"Digits":{') || text.includes(ESCAPED_MARK)) return text
@@ -100,7 +100,7 @@ export function numberWithin(value: bigint): number {
   return value < 0n ? -kept : kept
 }
 
-/** Only one long integer is tried here, such as the certificates' life in nanoseconds, which each answer of `/info` has. */
+/** Fast path for texts whose only long integer is exact, such as the certificate lifetime in nanoseconds in each `/info` response. */
 function mayLoseDigits(text: string): boolean {
   const first = LONG_INTEGER.exec(text)
   return first !== null && (!isExact(first[0]) || LONG_INTEGER.test(text.slice(first.index + first[0].length)))

@@ -10,7 +10,7 @@ export interface TarEntry {
   readonly data: Buffer
 }
 
-/** tar-stream recurses for each empty block of a piece, so an archive in one piece could exhaust the stack. */
+/** tar-stream recurses for each empty block in a chunk, so passing the whole archive as one chunk could exhaust the stack. */
 const PIECE_BYTES = 64 * 1024
 
 /** @throws {Error} if the archive is damaged */
@@ -31,7 +31,7 @@ export async function readTar(archive: Uint8Array): Promise<readonly TarEntry[]>
 
 export interface StreamedEntry {
   readonly header: Headers
-  /** Read all of it, or nothing, before the next entry. */
+  /** Read the body completely or not at all before requesting the next entry. */
   readonly body: AsyncIterable<Buffer>
 }
 

@@ -1,4 +1,4 @@
-// JSON from a source that may hold anything.
+// Parses untrusted text that may not be JSON.
 
 /** undefined if the text is not JSON */
 export function tryJson(text: string): unknown {

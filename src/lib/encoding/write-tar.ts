@@ -13,7 +13,7 @@ export interface StreamedFile {
   readonly data: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 }
 
-/** 8 GiB, the first size that the field of a header cannot hold. tar-stream would write a smaller one. */
+/** 8 GiB, the smallest size that a tar header's size field cannot hold. tar-stream would write a wrong, smaller size. */
 const LARGE_BYTES = 8 ** 11
 
 export function tarOf(files: readonly TarFile[], wallMs: number): Buffer {
@@ -23,7 +23,7 @@ export function tarOf(files: readonly TarFile[], wallMs: number): Buffer {
   return archive.read() as Buffer
 }
 
-/** Reads files only as fast as the archive is read. @throws their errors; an Error if a file has another size than it says */
+/** Reads files only as fast as the archive is read. @throws the errors of `files`; an Error if a file does not match its `sizeBytes` */
 export async function* tarStream(
   files: AsyncIterable<StreamedFile | TarFile> | Iterable<StreamedFile | TarFile>,
   wallMs: number,

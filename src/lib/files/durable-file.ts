@@ -1,4 +1,4 @@
-// Writes files so that they survive a power cut. A synced file alone does not: its name is in its folder, which needs a sync of its own.
+// Writes files so that they survive a power cut. Syncing the file is not enough: its folder, which holds its name, must be synced too.
 
 import { fsyncSync } from 'node:fs'
 import { mkdir, open, rename, rm } from 'node:fs/promises'
@@ -7,11 +7,11 @@ import { errorCode } from '../errors.ts'
 
 /** Pipes, terminals and some file systems have nothing to sync. */
 const UNSYNCABLE: ReadonlySet<string | undefined> = new Set(['EINVAL', 'ENOTSUP', 'EROFS'])
-/** Windows syncs no folder, and a user may write to a folder that he cannot read. */
+/** Windows cannot sync a folder, and a user may have write access to a folder without read access. */
 const CLOSED_FOLDER: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EISDIR'])
 
 /**
- * Replaces the file at once: after a crash, it has either its old or its new content. After a failure, no temporary file is left.
+ * Replaces the file atomically: after a crash, it has either its old or its new content. After a failure, no temporary file is left.
  * @param mode file mode: 0o600 for anything secret
  */
 export async function writeFileDurably(path: string, data: string | Uint8Array, mode: number): Promise<void> {
@@ -33,7 +33,7 @@ export async function writeFileDurably(path: string, data: string | Uint8Array, 
   await syncFolder(dirname(path))
 }
 
-/** For a path that a user has named: it may be a link, a pipe or a device, which a rename would replace. */
+/** Overwrites without a rename, for a path from the user: it may be a link, a pipe or a device, which a rename would replace. */
 export async function writeInPlace(path: string, data: string | Uint8Array, mode: number): Promise<void> {
   const file = await open(path, 'w', mode)
   try {
@@ -62,7 +62,7 @@ export async function syncFolder(path: string): Promise<void> {
   }
 }
 
-/** As `mkdir -p`. */
+/** Like `mkdir -p`, and syncs the parent of each new folder. */
 export async function makeFolderDurably(path: string, mode: number): Promise<void> {
   const first = await mkdir(path, { recursive: true, mode })
   if (first === undefined) return

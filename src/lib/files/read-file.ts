@@ -1,4 +1,4 @@
-// Reads a file up to a limit. Its size says nothing about devices and pipes, such as /dev/zero, so the limit applies to the reading.
+// Reads a file up to a size limit. The limit is enforced while reading, because devices and pipes, such as /dev/zero, report no size.
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { ValueError } from '../go-text/strconv.ts'

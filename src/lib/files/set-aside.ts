@@ -25,7 +25,7 @@ export async function setAside(paths: readonly string[], wallMs: number): Promis
   return folder
 }
 
-/** Where files with these paths are after they were set aside, the newest first. @param paths of one directory */
+/** The current locations of files that were set aside from these paths, the newest first. @param paths files of one directory */
 export async function findSetAside(paths: readonly [string, ...string[]]): Promise<readonly string[]> {
   const parent = dirname(paths[0])
   return (await namesIn(parent))

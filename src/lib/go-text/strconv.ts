@@ -37,7 +37,6 @@ export function parseUint(text: string, base: 10 | 0 = 10, bits: 16 | 32 | 64 = 
   return Number(value)
 }
 
-/** Parses a signed 64-bit integer. */
 export function parseInt64(text: string, base: 10 | 0 = 10): number {
   const value = parseInteger(text, 'ParseInt', base)
   if (value >= 2n ** 63n || value < -(2n ** 63n)) {

@@ -56,7 +56,7 @@ export function hasDays(text: string): boolean {
 
 /** Parses a duration into milliseconds. Returns undefined for a negative duration and for any other text. */
 export function durationMs(text: string): number | undefined {
-  // An absent label is the usual case, and an error costs a stack trace.
+  // Avoids the cost of an exception in the usual case of an absent label.
   if (text === '' || text.startsWith('-')) return undefined
   try {
     return parseDuration(text) / 1e6

@@ -1,14 +1,14 @@
-// Subnets with their holders, in a binary tree over the bits of their addresses. Finding an overlap or a free subnet takes as many steps as
-// the subnet's prefix has bits, however many subnets there are.
+// A binary trie of subnets and their holders. Finding an overlap or a free subnet takes one step per bit of the prefix, regardless of the
+// number of subnets.
 
 import { type Cidr, widthOf } from './cidr.ts'
 
-/** A subnet that has a holder, or contains one that has. */
+/** A subnet that has a holder, or that contains a subnet with a holder. */
 interface Branch<T> {
   readonly holders: readonly T[]
   readonly low: Branch<T> | undefined
   readonly high: Branch<T> | undefined
-  /** how many bits longer the prefix of the largest free subnet in the branch is; Infinity if none is free */
+  /** prefix length of the largest free subnet in the branch, minus the branch's own; Infinity if no subnet is free */
   readonly freeBelow: number
 }
 
@@ -82,7 +82,7 @@ function collect<T>(branch: Branch<T> | undefined, found: T[]): void {
   collect(branch.high, found)
 }
 
-/** @param branches those of `within` */
+/** @param branches each tree's branch for the subnet `within` */
 function firstFree(branches: readonly Branch<unknown>[], within: Cidr, prefix: number): Cidr | undefined {
   if (branches.length === 0) return { ...within, prefix }
   if (branches.some(({ freeBelow }) => within.prefix + freeBelow > prefix)) return undefined

@@ -104,7 +104,7 @@ export function overlaps(a: Cidr, b: Cidr): boolean {
   return containsCidr(a, b) || containsCidr(b, a)
 }
 
-/** The notation of `formatAddress`, for programs that print IPv6 addresses in full, such as `conntrack`. Other text stays as it is. */
+/** Normalizes an IPv6 address that a program such as `conntrack` prints in full. Other text is returned unchanged. */
 export function shortAddress(text: string): string {
   const address = text.includes(':') ? parseAddress(text) : undefined
   return address ? formatAddress(address) : text

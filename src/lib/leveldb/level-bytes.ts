@@ -1,9 +1,9 @@
-// What all files of LevelDB share: their names, numbers of variable length, and checksums.
+// The basics of LevelDB's file formats: file names, varints and checksums.
 
 import { crc32c } from '../encoding/crc32c.ts'
 import { CodedError } from '../errors.ts'
 
-/** One version of a key; the highest `sequence` counts. */
+/** One version of a key; the version with the highest `sequence` is current. */
 export interface LevelVersion {
   readonly key: string
   readonly sequence: number
@@ -48,7 +48,7 @@ export class LevelBytes {
     throw malformedLevel()
   }
 
-  /** bytes that follow their length */
+  /** Reads length-prefixed bytes. */
   sized(): Buffer {
     return this.take(this.varint())
   }
@@ -67,7 +67,7 @@ export function levelName(number: number, kind: 'log' | 'ldb'): string {
   return `${String(number).padStart(6, '0')}.${kind}`
 }
 
-/** The numbers of the write-ahead logs or tables among `names`, rising. */
+/** The numbers of the write-ahead logs or tables among `names`, in ascending order. */
 export function levelNumbers(names: readonly string[], kind: 'log' | 'ldb'): readonly number[] {
   return names
     .filter((name) => name === levelName(Number.parseInt(name, 10), kind))

@@ -1,5 +1,5 @@
-// Examines a LevelDB directory without changing it. LevelDB itself skips damaged parts of its log in silence, does not compare the
-// checksums of tables, and takes a directory without CURRENT for a new one. Its start then deletes the evidence.
+// Checks a LevelDB directory without changing it. LevelDB itself silently skips damaged parts of its log, does not verify the checksums of
+// tables, and treats a directory without CURRENT as new. Opening the directory then deletes the evidence.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -31,7 +31,7 @@ export async function checkLevelDirectory(directory: string, synced: SyncedPosit
   for (const number of new Set(needed)) {
     await examine(join(directory, levelName(number, 'log')), (file, refuse) => {
       const { wholeBytes, flaw } = readLevelLog(file)
-      // Only a mark shows that the writes in a hole were never synced.
+      // A hole is harmless only if the sync mark (level-mark.ts) shows that its writes were never synced.
       if (flaw === 'changed' || (flaw === 'hole' && !synced)) throw refuse(`is damaged after byte ${wholeBytes}`)
       if (number !== synced?.log) return
       if (wholeBytes < synced.sizeBytes)
@@ -42,8 +42,8 @@ export async function checkLevelDirectory(directory: string, synced: SyncedPosit
 }
 
 /**
- * The newest readable value of each key in a damaged directory. Values may be outdated or changed, and deleted keys may be back, so the
- * caller needs checks of its own.
+ * The newest readable value of each key in a damaged directory. Values may be outdated or corrupt, and deleted keys may reappear, so the
+ * caller must validate the result.
  */
 export async function salvageLevelDirectory(directory: string): Promise<ReadonlyMap<string, Uint8Array>> {
   const names = await namesIn(directory)
@@ -74,7 +74,7 @@ async function readManifest(directory: string): Promise<LevelManifest> {
     if (!/^MANIFEST-\d+\n$/.test(file.toString())) throw refuse('is damaged')
     return file.toString().trim()
   })
-  // If the end of a manifest is lost, the rest names tables or a log that LevelDB has deleted since.
+  // A truncated manifest is detected later, because it names tables or a log that LevelDB has since deleted.
   return await examine(join(directory, name), (file, refuse) => {
     const { records, flaw } = readLevelLog(file)
     if (flaw === 'changed' || flaw === 'hole') throw refuse('is damaged')

@@ -29,7 +29,7 @@ export interface LevelFileOptions {
   readonly directory: string
   readonly compression: boolean
   readonly fullDisk: FullDiskPolicy | undefined
-  /** Needed if an older version may replace the directory, because it would leave the mark of the synced writes behind. */
+  /** Identifies whose sync mark (level-mark.ts) is valid. Needed if an older version may replace the directory but not the mark. */
   readonly owner?: string
 }
 

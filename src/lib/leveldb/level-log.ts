@@ -1,16 +1,16 @@
-// Reads LevelDB's write-ahead logs and manifests, which have one format (LevelDB's doc/log_format.md): blocks of 32 KiB with fragments of
+// Reads LevelDB's write-ahead logs and manifests, which share a format (LevelDB's doc/log_format.md): blocks of 32 KiB with fragments of
 // records, each after a header of checksum (4 bytes), length (2) and type (1).
 
 import { LevelBytes, type LevelVersion, levelChecksum, malformedLevel } from './level-bytes.ts'
 
 export interface LevelLog {
-  /** all whole records, also those behind a flaw */
+  /** all complete records, including those after a flaw */
   readonly records: readonly Buffer[]
-  /** up to this offset, the file has only whole records */
+  /** up to this offset, the file has only complete records */
   readonly wholeBytes: number
   /**
-   * What follows at `wholeBytes`. A crash during a write leaves a `torn` end, or a `hole` of sectors that were never written with whole
-   * fragments behind it. No crash leaves `changed` bytes.
+   * What follows at `wholeBytes`. A crash during a write leaves a `torn` end, or a `hole` of unwritten sectors followed by complete
+   * fragments. `changed` bytes cannot result from a crash.
    */
   readonly flaw: 'none' | 'torn' | 'hole' | 'changed'
 }
@@ -18,7 +18,7 @@ export interface LevelLog {
 export interface LevelManifest {
   /** the oldest write-ahead log whose content is not in the tables */
   readonly firstLog: number
-  /** sizes in bytes, by the numbers of the tables */
+  /** size in bytes, keyed by table number */
   readonly tables: ReadonlyMap<number, number>
 }
 
@@ -108,7 +108,7 @@ function isWholeFragment(file: Buffer, at: number): boolean {
   return end !== undefined && levelChecksum(file.subarray(at + HEADER_BYTES - 1, end)) === file.readUInt32LE(at)
 }
 
-/** Checks the bytes from a bad fragment up to the next whole one, or up to the end of the file. */
+/** Classifies the bytes from a bad fragment up to the next valid fragment, or up to the end of the file. */
 function flawBetween(file: Buffer, from: number, to: number): LevelLog['flaw'] {
   const isLast = to === file.length
   for (let at = from; at < to; ) {

@@ -1,4 +1,4 @@
-// Notes, in a file beside a LevelDB directory, how far its write-ahead log is synced. A log that ends before this mark has lost
+// Records, in a file beside a LevelDB directory, how far its write-ahead log is synced. A log that ends before this mark has lost
 // acknowledged writes; without the mark, it would look like a log whose last write a crash has interrupted.
 //
 // The mark is written after the log's sync and has no sync of its own. So it may be behind after a power cut, but it is never ahead.
@@ -14,12 +14,12 @@ export interface SyncedPosition {
   /** number of the write-ahead log */
   readonly log: number
   readonly sizeBytes: number
-  /** the checksum with which that log begins; it tells the log from an earlier one under its name */
+  /** the first checksum in that log, which distinguishes it from an earlier log of the same name */
   readonly head: number
 }
 
 const FORMAT = 1
-/** All marks have one size, so that each overwrites the last within one sector. */
+/** All marks have the same size, so that each overwrites the previous mark within one disk sector. */
 const MARK_BYTES = 128
 
 export function levelMarkPath(directory: string): string {
@@ -33,7 +33,7 @@ export class LevelMark {
   #file: FileHandle | undefined
   #last: SyncedPosition | undefined
 
-  /** @param owner the mark of another owner is ignored; at most 64 characters */
+  /** @param owner a mark that another owner wrote is ignored; at most 64 characters */
   constructor(directory: string, owner: string) {
     this.#directory = directory
     this.#owner = owner
@@ -67,7 +67,7 @@ export class LevelMark {
     await file?.close()
   }
 
-  /** The kernel answers these calls from memory; waiting for the thread pool would delay each write by two turns of the event loop. */
+  /** Synchronous, because the kernel answers from memory; the thread pool would delay each write by two turns of the event loop. */
   #endOfLog(): SyncedPosition | undefined {
     try {
       const log = levelNumbers(readdirSync(this.#directory), 'log').at(-1) ?? 0

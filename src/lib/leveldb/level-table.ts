@@ -1,5 +1,5 @@
 // Reads LevelDB's tables (LevelDB's doc/table_format.md): blocks, each followed by its compression (1 byte) and checksum (4), and a footer
-// that leads to two lists of all other blocks.
+// that points to two indexes of all other blocks.
 
 import { LevelBytes, type LevelVersion, levelChecksum, malformedLevel } from './level-bytes.ts'
 
@@ -10,13 +10,13 @@ const SNAPPY = 1
 /** A key in a table ends with its kind (1 byte) and its sequence number (7). */
 const KEY_SUFFIX_BYTES = 8
 
-/** @throws {CodedError} LEVEL_MALFORMED unless every block has its checksum */
+/** @throws {CodedError} LEVEL_MALFORMED unless every block's checksum is correct */
 export function checkLevelTable(file: Buffer): void {
   if (file.subarray(-MAGIC.length / 2).toString('hex') !== MAGIC) throw malformedLevel()
   for (const list of listsOf(file)) for (const block of listed(file, checked(list))) checked(block)
 }
 
-/** The blocks with keys and values, whatever their checksums say. @throws {CodedError} LEVEL_MALFORMED */
+/** The blocks with keys and values, without verifying their checksums. @throws {CodedError} LEVEL_MALFORMED */
 export function dataBlocks(file: Buffer): Iterable<Buffer> {
   return listed(file, listsOf(file)[1])
 }
@@ -68,12 +68,12 @@ function* entriesOf(block: Buffer): Iterable<readonly [key: Buffer, value: Buffe
   }
 }
 
-/** Snappy's format_description.txt: literals, and copies of earlier output. */
+/** Decompresses Snappy data (its format_description.txt), which consists of literals and copies of earlier output. */
 function uncompress(compressed: Buffer): Buffer {
   const fields = new LevelBytes(compressed)
   const sizeBytes = fields.varint()
   const number = (bytes: number): number => fields.take(bytes).readUIntLE(0, bytes)
-  // No element of three bytes gives more than 64.
+  // Rejects an impossible size: three compressed bytes expand to at most 64.
   if (sizeBytes > compressed.length * 32) throw malformedLevel()
   const plain = Buffer.alloc(sizeBytes)
   for (let at = 0; at < sizeBytes; ) {

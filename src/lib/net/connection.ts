@@ -44,16 +44,16 @@ export interface Connection {
   destroy(): void
 }
 
-/** Asks for a connection only if the other node is the leader. A follower then refuses it, unless its version is older. */
+/** Requests a connection only if the other node is the leader. A follower refuses it, unless it runs an older version. */
 export interface LeaderOnly {
-  /** The time limit once the other machine has answered, if it is above the dial's own: the leader may have a queue. */
+  /** Extends the dial's timeout once the other machine has accepted the TCP connection, because the leader may have a queue. */
   readonly timeoutMs: number
 }
 
-/** The other node's decision on such a connection. */
+/** The server's decision whether to admit a `LeaderOnly` connection. */
 export type Gate = (decided: (isAdmitted: boolean) => void) => void
 
-/** With a manager's node id appended, the path on which another manager passes a connection on to it. */
+/** Path prefix for a relayed connection. The manager that receives it forwards it to the manager whose node id follows. */
 export const RELAY_PATH = '/relay/'
 
 export interface DialOptions {
@@ -67,7 +67,7 @@ export interface DialOptions {
   /** how long `close` waits for the other side before it drops what is unsent; default: 5 s */
   readonly closeTimeoutMs?: number
   readonly leaderOnly?: LeaderOnly | undefined
-  /** A manager that passes the connection on to `nodeId`. The time limit holds for each of the two steps. */
+  /** A manager that relays the connection to `nodeId`. The timeout applies to each of the two hops. */
   readonly via?: { readonly address: string; readonly nodeId: string } | undefined
   readonly signal?: AbortSignal
 }
@@ -81,7 +81,7 @@ export interface Dialer {
   dial(options: DialOptions): Promise<Connection>
 }
 
-/** Whether a dial has failed before the other machine had accepted it. A manager that is only busy does not fail in this way. */
+/** Whether a dial failed before the other machine accepted the TCP connection. A manager that is only busy never fails this way. */
 export function isUnreachable(failure: unknown): boolean {
   return failure instanceof CodedError && failure.details.unreachable === true
 }

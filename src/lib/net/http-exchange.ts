@@ -1,4 +1,4 @@
-// Sends an HTTP request and waits for its answer. The caller opens the request, because it knows the way: a socket, TLS or a tunnel.
+// Sends an HTTP request and waits for the response. The caller opens the request, because it knows the transport: socket, TLS or tunnel.
 
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 
@@ -8,7 +8,7 @@ export interface HttpAnswer {
   readonly body: string
 }
 
-/** Resolves with the head of the answer; the caller reads or destroys the rest. @throws Node's errors */
+/** Resolves when the response headers arrive; the caller must read or destroy the body. @throws Node's errors */
 export function responseTo(request: ClientRequest, body?: string): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     request

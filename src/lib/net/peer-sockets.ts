@@ -9,7 +9,7 @@ import { clientOf, connectTls, contextOptions, type TlsCredentials } from './tls
 
 export interface PeerSockets {
   /**
-   * Passes on the connections of nodes of this cluster, until the returned function is called. Those that were passed on stay open.
+   * Calls `accept` for connections from nodes of this cluster, until the returned function is called. Accepted connections stay open.
    * @throws {Error} EADDRINUSE
    */
   listen(port: number, accept: (socket: Duplex, nodeId: string) => void): Promise<() => void>
@@ -41,7 +41,7 @@ export function tlsPeerSockets(host: string, credentials: () => TlsCredentials, 
         else socket.destroy()
       })
       await once(server.listen({ host, port }), 'listening')
-      server.on('error', () => {}) // a connection that could not be accepted fails at its other end
+      server.on('error', () => {}) // the client notices a connection that could not be accepted
       return () => void server.close()
     },
     dial: async (address, nodeId, timeoutMs, signal) => {

@@ -44,7 +44,7 @@ export interface ConnectOptions {
   readonly clock: Clock
   readonly timeoutMs: number
   readonly leaderOnly?: LeaderOnly | undefined
-  /** an open connection that leads to `address`; it is closed with the result */
+  /** an open connection to `address` to run TLS over; it is closed together with the TLS socket */
   readonly through?: Duplex | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -57,11 +57,11 @@ export interface SecureSocket {
 
 const TLS_VERSION = 'TLSv1.3'
 const SERVER_NAME = 'swarm-manager'
-/** A client that wants only the leader asks for this name in its first message, so that a follower can refuse it at little cost. */
+/** A client that wants only the leader sends this server name (SNI), so that a follower can refuse it cheaply. */
 export const LEADER_NAME = 'swarm-leader'
 /**
- * The key exchanges that a client offers; `*` sends a key at once. OpenSSL knows the post-quantum one since 3.5. With the default of
- * Node.js 24, which agrees on the same exchange, a handshake costs the client twice as much.
+ * The key exchanges that a client offers; `*` sends a key share in the first message. OpenSSL supports X25519MLKEM768 from 3.5 on. Node.js
+ * 24's default list negotiates the same exchange, but doubles the client's cost of a handshake.
  */
 const KEY_EXCHANGES = /^3\.[0-4]\./.test(process.versions.openssl) ? 'auto' : '*X25519MLKEM768:*X25519:P-256:P-384'
 /**
@@ -88,7 +88,7 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
       // `checkServer` checks the names in the certificate, and gives each error its own code.
       checkServerIdentity: () => undefined,
     })
-    // Node.js would convert the whole chain for that check, which is a fifth of the handshake's cost.
+    // Stubbed, because Node.js would convert the whole chain for `checkServerIdentity`, which is a fifth of the handshake's cost.
     Object.assign(socket, { getPeerCertificate: () => ({}) })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS)
@@ -111,7 +111,7 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
       else timer = clock.setTimer(leftMs, giveUp)
     }
     let timer = clock.setTimer(timeoutMs, () => {
-      // A busy process runs its timers before it reads what has arrived in the meantime.
+      // Waits one more turn, because a busy process runs its timers before it reads data that has already arrived.
       timer = clock.setTimer(0, waitInQueue)
     })
     signal?.addEventListener('abort', onAbort, { once: true })
@@ -169,7 +169,7 @@ function checkServer(
   return identity
 }
 
-/** @param unreachable not even the other machine has answered */
+/** @param unreachable whether the TCP connection itself could not be established */
 export function timedOut(address: string, unreachable = false): CodedError {
   return new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, {
     retryable: true,
@@ -263,7 +263,7 @@ export interface TlsServer {
 /**
  * Creates an HTTPS server for the control port; the caller makes it listen. The server also accepts clients without a valid certificate, so
  * each client has to be checked with `clientOf`.
- * @param gate decides on clients that want only the leader, before the server computes any key or signature
+ * @param gate admits or refuses leader-only clients, before the server computes any key or signature
  */
 export function createTlsServer(credentials: TlsCredentials, gate?: Gate): TlsServer {
   const server = createServer({
@@ -288,7 +288,7 @@ export function createTlsServer(credentials: TlsCredentials, gate?: Gate): TlsSe
 
 export type Client =
   | { readonly kind: 'anonymous' }
-  /** `expired` also stands for a certificate that is not valid yet, because a wrong clock has dated it. */
+  /** `expired` also covers a certificate that is not valid yet because of a wrong clock. */
   | { readonly kind: 'untrusted'; readonly reason: 'expired' | 'untrusted'; readonly message: string }
   | { readonly kind: 'node'; readonly identity: PeerIdentity; readonly expiresMs: number }
 

@@ -163,7 +163,7 @@ export class WsDialer implements Dialer {
       through?.destroy()
       throw error
     })
-    // The wait in the leader's queue does not count, or the handshake that it has just paid for might be thrown away.
+    // The timeout restarts after the wait in the leader's queue, so that the leader's work on the TLS handshake is not wasted.
     const leftMs = leaderOnly ? Math.max(timeoutMs, leaderOnly.timeoutMs) : deadlineMs - this.#clock.nowMs()
     return this.#upgrade(socket, peer, options, Math.max(leftMs, 0))
   }
@@ -180,7 +180,7 @@ export class WsDialer implements Dialer {
       timeoutMs,
       signal,
     })
-    if (answer.kind === 'upgrade') return answer.socket.on('error', () => {}) // the connection inside reports its end
+    if (answer.kind === 'upgrade') return answer.socket.on('error', () => {}) // the inner TLS connection reports the failure
     throw refusalError(via.address, path, answer.status, await readRefusal(answer.message))
   }
 

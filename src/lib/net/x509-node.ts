@@ -42,7 +42,7 @@ export function createRootCa(options: { readonly wallMs: number; readonly random
   return { certPem, keyPem }
 }
 
-/** Nobody renews a root, so it must be valid even if a wrong clock has dated it. */
+/** A root is never renewed, so it must be valid even if it was created while the clock was wrong. */
 export function rootValidity(wallMs: number): Validity {
   return { notBeforeMs: 0, notAfterMs: Math.max(wallMs, EARLIEST_MS) + ROOT_LIFE_MS }
 }
@@ -114,7 +114,6 @@ export function createNodeCertificate(options: {
   })
 }
 
-/** Returns a random serial number for a new certificate. */
 export function newSerial(random: Random): Uint8Array {
   const bytes = Uint8Array.from(random.bytes(SERIAL_BYTES))
   bytes[0] = (bytes[0]! & 0x7f) | 0x40 // positive and always of full length
@@ -135,7 +134,7 @@ export function nodeIdentity(certificate: X509Certificate): PeerIdentity {
 
 /** undefined unless the subject has the field exactly once. OpenSSL escapes line breaks and `+` in values, so no value can forge a field. */
 function subjectField(certificate: X509Certificate, name: string): string | undefined {
-  const subject: string | undefined = certificate.subject // undefined if it is empty, whatever its type says
+  const subject: string | undefined = certificate.subject // undefined for an empty subject, despite the declared type
   const found = (subject ?? '').split(/\n| \+ /).filter((field) => field.startsWith(`${name}=`))
   return found.length === 1 ? found[0]?.slice(name.length + 1) : undefined
 }

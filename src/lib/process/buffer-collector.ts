@@ -1,10 +1,10 @@
-// Each read from a socket makes a new buffer outside of V8's heap. Node.js 24 answers their growth with collections of the whole heap, which took
-// half of the processor time of a transfer. A collection of the young objects alone frees them too, for a small part of that cost.
+// Each socket read allocates a buffer outside V8's heap. Node.js 24 reacts to that growth with full garbage collections, which can take
+// half of a transfer's CPU time. This class triggers minor collections instead, which free the buffers at a fraction of the cost.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** V8 lets a small heap grow by 8 MiB, and it learns only at the next collection what the last one has freed. */
+/** V8 lets a small heap grow by 8 MiB, and accounts for freed buffers only at the next collection, so two intervals must fit. */
 const COLLECT_EVERY_BYTES = 3 * 1024 * 1024
 
 type Collect = (options: { readonly type: 'minor' }) => void

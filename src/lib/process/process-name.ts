@@ -6,7 +6,7 @@ import { basename } from 'node:path'
 
 const NAME_FROM_NODE = 'MainThread'
 
-/** `process.title` would also overwrite the command line, which tells the processes of one program apart. */
+/** Avoids `process.title`, which would also overwrite the command line that distinguishes the processes of one program. */
 export function nameThisProcess(name: string): void {
   try {
     writeFileSync('/proc/self/comm', name)
@@ -15,7 +15,7 @@ export function nameThisProcess(name: string): void {
   }
 }
 
-/** The name of a process for a message. @param name what the kernel calls it */
+/** The name of a process for a message. @param name the name that the kernel reports */
 export async function programName(name: string, pid: number): Promise<string> {
   return name === NAME_FROM_NODE ? basename(await readlink(`/proc/${pid}/exe`).catch(() => name)) : name
 }

@@ -1,6 +1,6 @@
-// Makes text harmless for terminals and readers of lines. The escapes are JSON's, so a line of JSON keeps its meaning.
+// Escapes text so that it is safe for terminals and line-based parsers. It uses JSON escapes, so a line of JSON keeps its meaning.
 
-/** controls, marks that turn the direction of text, and line separators */
+/** control characters, bidirectional marks, and line separators */
 const UNPRINTABLE = /[\p{C}\p{Zl}\p{Zp}]/gu
 
 export function escapeUnits(text: string): string {

@@ -1,6 +1,6 @@
-// Takes known secrets out of what a program has printed.
+// Redacts known secrets from a program's output.
 
-/** A shorter text stands in the output for other reasons. */
+/** Shorter secrets are not redacted, because such text also appears in output by chance. */
 const TELLING_LENGTH = 4
 const MASK = '***'
 
@@ -8,7 +8,7 @@ export class SecretMask {
   /** the longest first, because one may contain another */
   readonly #hidden: readonly string[]
 
-  /** @param secrets each line is hidden by itself, because a log may begin in the middle of a secret */
+  /** @param secrets each line is redacted separately, because a log may begin in the middle of a secret */
   constructor(secrets: readonly string[]) {
     const lines = secrets.flatMap((secret) => secret.split('\n').map((line) => line.trim()))
     this.#hidden = [...new Set(lines)]

@@ -4,7 +4,7 @@ const LONGEST_WORD = 300
 const LONGEST_LINE = 1_000
 const LONGEST_MESSAGE = 64 * 1024
 
-/** Leaves out the middle of overlong words and lines, because a message says at its ends where and why it failed. */
+/** Cuts out the middle of overlong words and lines, because the start and the end of a message say where and why it failed. */
 export function shortMessage(message: string): string {
   if (message.length <= LONGEST_WORD) return message
   const lines = withoutMiddle(message, LONGEST_MESSAGE, LONGEST_MESSAGE / 4).split('\n')

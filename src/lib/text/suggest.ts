@@ -39,7 +39,7 @@ function plain(word: string): string {
 
 function distanceOf(typed: string, name: string): number {
   const missing = name.length - typed.length
-  // A beginning ranks behind a single slip, which is the more likely mistake.
+  // A prefix match ranks behind a single typo, which is the more likely mistake.
   if (typed.length > 1 && name.startsWith(typed)) return Math.min(missing, 1.5)
   return Math.abs(missing) > MAX_EDITS ? Infinity : editDistance(typed, name)
 }

@@ -1,5 +1,5 @@
-// A clock that stands still while its process does: under SIGSTOP, in swap, or in a paused virtual machine. A process that did not run
-// could hear nobody, so that time must not count towards a deadline for others. The clock notices a stall because its own timer is late.
+// A clock that stops while its process is stalled: under SIGSTOP, in swap, or in a paused virtual machine. A stalled process cannot receive
+// messages, so that time must not count towards its deadlines for others. The clock detects a stall when its own timer is late.
 
 import { type Clock, type Timer, untilMultipleMs } from './clock.ts'
 
@@ -10,11 +10,11 @@ export interface Stall {
 }
 
 /**
- * The time between two looks, which is also how much of a stall may go unnoticed. Managers decide whether others are dead, so they look
- * closely. For all other processes, looks would be most of what they do at rest.
+ * The interval between stall checks, which is also how much of a stall may go unnoticed. Managers decide whether nodes are down, so they
+ * check often. In other processes, frequent checks would be most of the idle CPU use.
  */
 export const LOOKS = { close: 500, relaxed: 2_000 } as const
-/** A look may be this late and its gap still counts whole, so that time passes for a process that is always late. */
+/** A check may be this late without counting as a stall, so that time still advances in a process that is always late. */
 const COUNTED_DELAY_MS = 250
 const LISTED_DELAY_MS = 500
 const MAX_LISTED_STALLS = 100
@@ -30,7 +30,7 @@ export class AwakeClock implements Clock {
   #pending = 0
   #nextLook: Timer | undefined
 
-  /** Returns `clock` itself if it is an AwakeClock, so that the parts of a process share one. It then keeps the closer of both looks. */
+  /** Returns `clock` itself if it is an AwakeClock, so that a process shares one instance. It then uses the shorter check interval. */
   static of(clock: Clock, lookMs: number = LOOKS.close): AwakeClock {
     if (!(clock instanceof AwakeClock)) return new AwakeClock(clock, lookMs)
     if (lookMs < clock.#lookMs) clock.#lookCloser(lookMs)
@@ -43,8 +43,8 @@ export class AwakeClock implements Clock {
   }
 
   /**
-   * The last stalls of a second or more, oldest first. A jump of the wall clock alone is among them, because the monotonic clock
-   * of a suspended machine stands still by itself.
+   * The most recent stalls of a second or more, oldest first. Jumps of the wall clock are included, because the monotonic clock does not
+   * advance while a machine is suspended.
    */
   get stalls(): readonly Stall[] {
     this.nowMs()
@@ -114,8 +114,8 @@ export class AwakeClock implements Clock {
 }
 
 /**
- * The clock for limits that protect others from this process, such as a lease: there its stalls count. Its timers need no looks, so it
- * also serves chores that may well come early.
+ * The underlying clock, which includes stalls. Use it for limits that protect others from this process, such as a lease. Its timers cause
+ * no stall checks, so it also suits periodic work that may run early.
  */
 export function realClock(clock: Clock): Clock {
   return clock instanceof AwakeClock ? clock.real : clock

@@ -81,14 +81,14 @@ export function sleep(clock: Clock, delayMs: number, ...signals: readonly (Abort
 const EARLY_MS = 3
 
 /**
- * The time until the clock shows the next multiple of `periodMs`. Loops that wait like this share their wake-ups, which are most of what a
- * process costs at rest.
+ * The time until the next multiple of `periodMs`. Loops that wait like this wake up together, which saves CPU time, because wake-ups are
+ * most of what an idle process costs.
  */
 export function untilMultipleMs(nowMs: number, periodMs: number): number {
   return Math.ceil(periodMs - ((nowMs + EARLY_MS) % periodMs) + EARLY_MS)
 }
 
-/** All objects of a log entry have the same time, so most times that are formatted or parsed equal the last one. */
+/** A one-entry cache. All objects of a log entry have the same time, so most formatted or parsed times equal the previous one. */
 let last = { wallMs: Number.NaN, text: '' }
 
 /** RFC 3339 in UTC with nine decimals, as Docker's API prints times; the precision is milliseconds. */

@@ -1,4 +1,4 @@
-// Ends the wait of a command when nothing changes any more. Waits for known causes end sooner; this one is for all others.
+// A fallback timeout for a waiting command when nothing changes any more. Waits with a known cause have shorter timeouts.
 
 import { formatDuration } from '../go-text/fmt.ts'
 
@@ -9,7 +9,7 @@ export class NoProgressTimer {
   #state: string | undefined
   #sinceMs = 0
 
-  /** @param state anything that changes with each progress @returns how long it has been the same */
+  /** @param state a text that changes whenever there is progress @returns how long the state has been unchanged */
   lastedMs(state: string, nowMs: number): number {
     if (state !== this.#state) this.#sinceMs = nowMs
     this.#state = state

@@ -1,12 +1,12 @@
-// Tells for how long the wall clock has run without being set. A date that is older than that may come from another time scale: after a
-// start, and after a step of the clock, nobody knows which of the two was right.
+// Tracks how long the wall clock has run without a jump. Older timestamps may not be comparable with the current time: after a process
+// start or a clock jump, it is unknown whether the earlier or the current time is right.
 
 import { realClock } from './awake-clock.ts'
 import type { Clock } from './clock.ts'
 
-/** The tolerated difference between two clocks, and the largest step of one that goes unnoticed. */
+/** The tolerated difference between two clocks, and the largest clock jump that is ignored. */
 export const CLOCKS_DIFFER_MS = 10_000
-/** A clock that has run for this long is believed: somebody would have corrected it. */
+/** A clock that has run this long without a jump is trusted, because somebody would have corrected it by now. */
 const PROVEN_MS = 24 * 3_600_000
 
 export class SteadyTime {
@@ -20,13 +20,13 @@ export class SteadyTime {
     this.#offsetMs = this.#clock.wallMs() - this.#sinceMs
   }
 
-  /** The wall time of this object's creation, or of the call that has noticed the last step. */
+  /** The wall time at which this object was created, or at which the last clock jump was detected. */
   sinceWallMs(): number {
     this.#look()
     return Math.round(this.#sinceMs + this.#offsetMs)
   }
 
-  /** Whether something may be deleted because its date is `ageMs` old. */
+  /** Whether the clock has been steady for long enough to trust that a timestamp is `ageMs` old, for example before a deletion. */
   provesAge(ageMs: number): boolean {
     return this.#look() - this.#sinceMs >= Math.min(ageMs, PROVEN_MS)
   }

@@ -7,7 +7,7 @@ const PROBE_MS = 7 * 86_400_000
 const formats = new Map<string, Intl.DateTimeFormat>()
 
 export function isTimeZone(name: string): boolean {
-  // Newer versions of Node.js also take offsets, but all managers must agree.
+  // Refuses offsets such as `+01:00`: only newer versions of Node.js accept them, and all managers must agree.
   if (!/^[A-Za-z][\w+/-]{0,63}$/.test(name)) return false
   try {
     offsetMs(name, 0)
@@ -25,7 +25,7 @@ export function offsetMs(zone: string, atMs: number): number {
   return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000
 }
 
-/** The first moment after `fromMs`, up to `toMs`, at which the zone's offset is another. */
+/** The first moment after `fromMs`, up to `toMs`, at which the zone's offset changes. */
 export function nextClockChangeMs(zone: string, fromMs: number, toMs: number): number | undefined {
   const before = offsetMs(zone, fromMs)
   for (let low = fromMs; low < toMs; low += PROBE_MS) {

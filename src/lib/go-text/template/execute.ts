@@ -20,7 +20,7 @@ import {
 } from './value.ts'
 
 class LoopSignal extends Error {}
-/** They are made once, because the stack trace of a new error costs more than a hundred steps. */
+/** Created once, because capturing the stack trace of a new error costs more than a hundred template steps. */
 const SIGNALS = { break: new LoopSignal('break'), continue: new LoopSignal('continue') } as const
 
 /**
@@ -46,9 +46,9 @@ export function executeTemplate(
 type Scope = [string, Value][]
 
 const TEMPLATE_DEPTH_MAX = 500
-/** Calls of templates and blocks in them, together. More would exhaust the stack. */
+/** Maximum combined nesting of template calls and blocks. More would exhaust the stack. */
 const BLOCK_DEPTH_MAX = 1_200
-/** What an operand costs, and an entry of a list or map, as a number of characters. */
+/** The budget cost of one operand, or of one entry of a list or map, in characters. */
 const OPERAND_WORK = 16
 
 class Execution {
@@ -342,7 +342,7 @@ class Execution {
     this.#budget.spend(this.#template.name, 0, characters)
   }
 
-  /** No single text may be longer than the whole output. */
+  /** No intermediate string may be longer than the limit for the whole output. */
   #produce(characters: number): void {
     this.#work(characters > TEMPLATE_LIMITS.outputCharacters ? Infinity : characters)
   }
@@ -363,7 +363,7 @@ class Execution {
   }
 }
 
-/** About the length of the value as a text. */
+/** The approximate length of the value as text. */
 function sizeOf(value: Value): number {
   if (typeof value === 'string') return value.length
   let size = 0

@@ -157,7 +157,7 @@ const escapeScript = (source: string) =>
             : `\\u${char.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`,
   )
 
-/** An escape has up to six characters. */
+/** Builds an escaping function. Each input character becomes at most six characters. */
 function escapes(name: string, escaped: (text: string) => string): Entry {
   return [
     name,

@@ -2,7 +2,7 @@
 
 import { TemplateError } from './template-error.ts'
 
-/** For one template, and far higher than any sensible one needs. */
+/** Limits for one template, far above what a reasonable template needs. */
 export const TEMPLATE_LIMITS = {
   steps: 250_000,
   outputCharacters: 16 * 1024 * 1024,
@@ -10,7 +10,7 @@ export const TEMPLATE_LIMITS = {
   work: 64 * 1024 * 1024,
 } as const
 
-/** Several templates can draw on one budget. */
+/** Several templates can share one budget. */
 export class TemplateBudget {
   readonly #maxWork: number
   #steps = 0

@@ -99,7 +99,7 @@ const rulesWith = (letters: string, digits: string): readonly [Token['kind'], Re
   ['(', /\(/y],
   [')', /\)/y],
 ]
-/** Compiling Unicode's classes takes milliseconds, which a command with a template in ASCII can save. */
+/** Compiling Unicode character classes takes milliseconds, so ASCII-only templates use these rules instead. */
 const ASCII_RULES = rulesWith('A-Za-z', '0-9')
 const TRIMMED_END = /\s-\}\}/y
 
