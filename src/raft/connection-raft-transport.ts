@@ -76,11 +76,11 @@ export class ConnectionRaftTransport implements RaftTransport {
   readonly #pong: Uint8Array
   #members = new Map<RaftId, string>()
   /**
-   * Addresses that peers have stated when they connected. They count before those in the configuration: a new member does
-   * not know it yet, and a member that is behind could otherwise not answer a leader whose address has changed.
+   * Addresses that peers announced when they connected. They take precedence over the configuration: a new member has no configuration yet,
+   * and a lagging member could otherwise not answer a leader whose address has changed.
    */
   readonly #hints = new Map<RaftId, string>()
-  /** The address that the configuration has last replaced, by member. A peer that still states it does not know better. */
+  /** For each member, its previous address in the configuration. If a peer still announces that address, it is ignored. */
   readonly #replaced = new Map<RaftId, string>()
   readonly #removed = new Set<RaftId>()
   #handlers: TransportHandlers | undefined

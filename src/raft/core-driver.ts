@@ -119,7 +119,7 @@ export class CoreDriver {
     onReady(ready)
     if (snapshot) apply.pushSnapshot(snapshot, durable)
     if (ready.committed.length === 0) return
-    // Disk and sockets get their bytes only when this code has ended, and the next commit waits for them.
+    // Applying waits a turn, because the disk write and the sends start only after this code returns, and the next commit needs them.
     if (entries.length > 0) apply.awaitNextTurn()
     apply.pushEntries(ready.committed)
   }

@@ -45,7 +45,7 @@ export class RaftCore {
   #campaignsToPass = 0
   /** how many election timeouts it has skipped since it last knew a leader */
   #campaignsPassed = 0
-  /** The leader of this term has an acknowledgement of this member for the entries up to this index. */
+  /** This member has acknowledged the entries up to `index` to the leader of `term`. */
   #acknowledged = { term: 0, index: 0 }
   /** a snapshot that has replaced the log and is not yet in a Ready */
   #restored: SnapshotMeta | undefined
@@ -88,7 +88,7 @@ export class RaftCore {
     this.#settle()
   }
 
-  /** Safety does not depend on the timeout, so members may change it at different times. */
+  /** Safety does not depend on the election timeout, so members may change it at different times. */
   setElectionTicks(electionTicks: number): void {
     if (electionTicks === this.#context.limits.electionTicks) return
     Object.assign(this.#context.limits, { electionTicks })
@@ -167,10 +167,7 @@ export class RaftCore {
     this.#settle()
   }
 
-  /**
-   * The commit index that some followers do not know yet; 0 if all know it. Pass it to `tellCommit` after a short
-   * delay.
-   */
+  /** The commit index if some followers do not know it yet; otherwise 0. Pass it to `tellCommit` after a short delay. */
   get owedCommit(): number {
     return this.#leadership?.owedCommit ?? 0
   }
@@ -384,7 +381,7 @@ export class RaftCore {
     const { log, outbox } = this.#context
     if (commit > log.lastIndex) throw forgotten(commit)
     this.#acknowledged = { term, index: commit }
-    // A log that was set back may have other entries than the leader's, unless it ends with one of this leader.
+    // A log that was reverted (e.g. by a VM snapshot) may differ from the leader's, unless its last entry is from this term.
     if (log.lastTerm === term) {
       log.commitTo(commit)
       this.#guard.end()

@@ -1,5 +1,5 @@
-// Damage means that a member no longer has what it has promised: votes and acknowledged entries. Such a member must never take part
-// again under its id. The others can replace it by a member with a new id, which has promised nothing.
+// Damage means that a member has lost votes or acknowledged entries. Such a member must never take part again under its id. The other
+// members can replace it with a member that has a new id, and so no earlier votes or acknowledgements.
 
 import { CodedError, errorCode } from '../lib/errors.ts'
 

@@ -29,7 +29,6 @@ export class Election {
     this.#timeoutTicks = limits.electionTicks + random.below(limits.electionTicks)
   }
 
-  /** The leader has sent a message. */
   heardLeader(): void {
     this.#elapsed = 0
   }
@@ -69,12 +68,12 @@ export class Election {
     return voteResult(this.#context.membership.sets, this.#votes)
   }
 
-  /** Counts a pre-vote. This member's own one counts as soon as the guard allows it. */
+  /** Counts a pre-vote. This member's own pre-vote counts as soon as the StartGuard allows it. */
   recordPreVote(voter: RaftId, granted: boolean): VoteResult {
     const { id, ballot, log } = this.#context
     const own = { term: ballot.term, lastIndex: log.lastIndex, lastTerm: log.lastTerm }
     if (voter !== id) {
-      // A member that grants a pre-vote is not ahead of this one.
+      // A member that grants a pre-vote is not ahead of this member, so this member's own position is recorded for it.
       if (granted) this.#guard.heard(voter, own)
       this.record(voter, granted)
     }
@@ -93,7 +92,7 @@ export class Election {
       : rules.mayVote(ballot.vote, request.from) && (leader === '' || leader === request.from)
     const { from, term, pre, lastIndex, lastTerm, transfer } = request
     this.#guard.heard(from, { term: pre ? term - 1 : term, lastIndex, lastTerm })
-    // The target of a transfer has the leader's whole log.
+    // The target of a leadership transfer has the leader's whole log, so the StartGuard does not apply to it.
     if (!free || !log.isUpToDate(lastIndex, lastTerm) || !(transfer || this.#guard.allows(request))) {
       outbox.send(request.from, { kind: 'vote-reply', pre: request.pre, granted: false })
     } else if (request.pre) {

@@ -45,7 +45,7 @@ export class MembershipWaiters {
   }
 
   expire(nowMs: number): void {
-    // This runs at each tick, and an error with its stack is expensive.
+    // Returns early, because this runs at each tick and creating an error with its stack trace is expensive.
     if (this.#waiters.length === 0) return
     this.#reject((waiter) => waiter.deadlineMs <= nowMs, unknown('no quorum of managers answered in time'))
   }

@@ -59,7 +59,6 @@ export class Membership {
     return allVoters(this.#previousSets).some((id) => this.lostVote(id))
   }
 
-  /** Whether `id` was a member and has been removed. */
   wasRemoved(id: RaftId): boolean {
     return this.#known.has(id) && !isMember(this.conf, id)
   }
@@ -75,8 +74,7 @@ export class Membership {
       const entry = this.#log.entryAt(++this.#activatedTo)
       if (entry.kind !== 'config') continue
       const result = applyConfChange(this.conf, decodeConfChange(entry.data))
-      // The leader appends only possible changes. If one is impossible all the same, every member ignores it, so that
-      // all configurations stay equal.
+      // The leader appends only valid changes. If a change is invalid anyway, every member ignores it, so all configurations stay equal.
       if (result.kind === 'changed') this.#enter(entry.index, result.conf)
       changed = true
     }

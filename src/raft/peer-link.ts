@@ -62,7 +62,7 @@ const STABLE_MS = 1_000
  * Pings are counted, because a time limit would also expire while this process itself is suspended.
  */
 const MAX_UNANSWERED = 3
-/** While the peer's own messages arrive, only this one connection could be broken. That is rare, so most pings are left out. */
+/** While messages arrive from the peer, most pings are skipped: only this outgoing connection could be broken, which is rare. */
 const MAX_SKIPPED_PINGS = 9
 const PING = encodeFrame({ kind: 'ping' })
 

@@ -36,7 +36,7 @@ export interface RaftConfig {
   /** a snapshot is taken after this many entries or after `snapshotLogBytes` (more for a large state), whichever comes first */
   readonly snapshotInterval: number
   readonly snapshotLogBytes: number
-  /** The log stays in memory. So beyond this size, it grows only as large as the last snapshot. */
+  /** The log is held in memory, so above this size it may grow only to the size of the last snapshot. */
   readonly largeLogBytes: number
   /**
    * how many entries before a snapshot stay in the log for slow followers; fewer if they are larger than `keepBytes`
@@ -85,7 +85,7 @@ export const MAX_PROPOSAL_BYTES = MAX_ENTRY_BYTES - 64
 
 export interface RaftNodeOptions<Result> {
   readonly id: RaftId
-  /** true if this member has had state, so that an empty storage means a loss */
+  /** true if this member has stored state before, so that an empty storage means data loss */
   readonly hasJoined?: boolean | undefined
   /** opened and closed by the node */
   readonly storage: RaftStorage

@@ -34,7 +34,7 @@ import type { ConfChange, ConfState, Entry, Member, RaftId, StoredState } from '
 
 /** `beginAnew` applies this many entries, which takes some milliseconds, and then lets other work run. */
 const ENTRIES_PER_SLICE = 50
-/** In election timeouts. A member without a leader sends a pre-vote after two at most. */
+/** The StartGuard's wait, in election timeouts. A member without a leader sends a pre-vote within two timeouts. */
 const START_WAIT = 3
 
 /**
@@ -271,7 +271,7 @@ export class RaftNode<Result> {
     this.#config = { ...this.#config, ...policy }
   }
 
-  /** Makes the election timeout this many times as long as configured. Heartbeats stay as they are. */
+  /** Multiplies the configured election timeout by `times`. The heartbeat interval stays unchanged. */
   stretchElections(times: number): void {
     this.#stretch = times
     this.#core?.setElectionTicks(times * this.#electionTicks)
@@ -314,7 +314,6 @@ export class RaftNode<Result> {
     this.#leaderWatch?.setReluctant(isReluctant)
   }
 
-  /** number of open proposals of this node */
   get pendingProposals(): number {
     return this.#proposals.size
   }
@@ -543,8 +542,8 @@ export class RaftNode<Result> {
     this.#core = undefined
     this.#driver?.stop()
     this.#apply?.stop()
-    // Only the present leader knows of the loss. After a restart without that leader, this member would vote again. If the note cannot
-    // be written, the loss is still the error that counts.
+    // Records the loss on disk: only the current leader can detect it, so after a restart without that leader this member would vote again.
+    // If the record cannot be written, the loss is still the error to report.
     if (errorCode(error) === 'RAFT_STATE_LOST')
       this.#options.storage.markLost(this.id, errorMessage(error)).catch(() => {})
     this.#scope.spawn('raft', () => Promise.reject(error))

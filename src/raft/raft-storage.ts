@@ -154,13 +154,13 @@ export class RaftStorage {
     await this.replace(state, chunks)
   }
 
-  /** Notes durably that the member `id` must not start from this state again. */
+  /** Records durably that the member `id` must not start from this state again. */
   markLost(id: RaftId, reason: string): Promise<void> {
     this.#queue.push({ kind: 'put', key: LOST_KEY, value: this.#codec.seal(LOST_KEY, encodeLost({ id, reason })) })
     return this.#flushed()
   }
 
-  /** The reason that `markLost` has noted for this member. */
+  /** The reason that `markLost` has recorded for this member. */
   lossOf(id: RaftId): string | undefined {
     const record = this.#records.get(LOST_KEY)
     const lost = record && decodeLost(this.#codec.open(LOST_KEY, record))
@@ -349,7 +349,6 @@ export class RaftStorage {
     return promise
   }
 
-  /** Group commit: all writes that arrive during a sync share the next one. */
   async #flush(): Promise<void> {
     // Lets `write` add the hard state and the entries first, so that they are written in one batch with the snapshot.
     await Promise.resolve()

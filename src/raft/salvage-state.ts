@@ -1,5 +1,5 @@
-// Finds what a damaged store still has: the newest whole snapshot, and the log behind it up to the first gap. Entries behind a gap are
-// left out, because they build on the lost ones. Each record proves by its authentication tag that it is unchanged.
+// Salvages a damaged store: finds the newest complete snapshot, and the log after it up to the first gap. Entries after a gap are left out,
+// because they depend on the lost entries. Each record's authentication tag proves that it is unchanged.
 
 import { CodedError } from '../lib/errors.ts'
 import type { SnapshotRecord } from './kept-snapshots.ts'
@@ -25,7 +25,7 @@ export interface SalvagedState {
 
 type Read = <T>(key: string, decode: (plain: Uint8Array) => T) => T | undefined
 
-/** The result is only good for `RaftNode.beginAnew`. @returns undefined if no snapshot is whole */
+/** The result is suitable only for `RaftNode.beginAnew`. @returns undefined if no snapshot is complete */
 export function salvageState(records: ReadonlyMap<string, Uint8Array>, codec: RecordCodec): SalvagedState | undefined {
   const read: Read = (key, decode) => {
     const record = records.get(key)

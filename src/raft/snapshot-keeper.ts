@@ -10,7 +10,7 @@ import type { RaftStorage, SavedSnapshot } from './raft-storage.ts'
 import type { RaftTransport, SnapshotMessage } from './transport.ts'
 import type { Entry, RaftId, SnapshotMeta } from './types.ts'
 
-/** With a fixed limit for the log, the snapshots of a growing state would take time in proportion to the square of its size. */
+/** The log may grow to this multiple of the snapshot's size. With a fixed limit, a growing state would cost quadratic time. */
 const LOG_PER_SNAPSHOT = 3
 
 export interface SnapshotKeeperOptions {

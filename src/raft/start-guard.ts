@@ -1,9 +1,9 @@
-// Holds back the vote of a member that has just started. Its machine may have been set back to a snapshot, and nothing on its disk shows
-// that. It has then forgotten votes and entries, and could elect a second leader of a term, or one that lacks committed entries.
+// Delays the vote of a member that has just started. Its machine may have been reverted to a VM snapshot, which its disk cannot reveal. It
+// has then forgotten votes and entries, and could elect a second leader in a term, or a leader that lacks committed entries.
 //
-// The other members remember. A leader tells what this member has acknowledged, and each member without a leader tells its term and the end
-// of its log in a pre-vote. So this member waits for them, and supports no candidate that is behind any of them. The wait is bounded,
-// because a majority must be able to start without the rest.
+// The other members still have that information. A leader reports what this member has acknowledged, and each member without a leader
+// reports its term and last log entry in a pre-vote. So this member waits for them, and supports no candidate that is behind any of them.
+// The wait is bounded, because a majority must be able to start without the rest.
 
 import type { CoreContext } from './context.ts'
 import type { RaftId } from './types.ts'
@@ -17,7 +17,7 @@ export interface Standing {
 
 export class StartGuard {
   readonly #context: CoreContext
-  /** what each member has said first; later terms have begun after this member's start */
+  /** the first standing that each member reported; any later term began after this member's start */
   readonly #heard = new Map<RaftId, Standing>()
   #elapsed = 0
 
@@ -29,7 +29,7 @@ export class StartGuard {
     this.#elapsed++
   }
 
-  /** Call this when this member leads, or has all that a leader has committed. */
+  /** Call this when this member leads, or has all entries that a leader has committed. */
   end(): void {
     this.#elapsed = Infinity
   }
@@ -38,7 +38,7 @@ export class StartGuard {
     if (this.#isActive && !this.#heard.has(member)) this.#heard.set(member, standing)
   }
 
-  /** @param candidate with the term that it wants to lead */
+  /** @param candidate the candidate's last entry, and the term that it wants to lead */
   allows(candidate: Standing): boolean {
     if (!this.#isActive) return true
     const { id, limits, membership } = this.#context
@@ -47,7 +47,7 @@ export class StartGuard {
     return [...this.#heard.values()].every((other) => candidate.term > other.term && !endsBefore(candidate, other))
   }
 
-  /** After the wait, the best member that was heard gets as long again to win. It may have stopped since. */
+  /** The guard lasts twice the wait, so that the most up-to-date member has time to win. It then ends, as that member may be gone. */
   get #isActive(): boolean {
     return this.#elapsed < 2 * this.#context.limits.startWaitTicks
   }

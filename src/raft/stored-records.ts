@@ -130,7 +130,7 @@ export function decodeKept(key: string, plain: Uint8Array): KeptSnapshot {
   return { ...decodeSnapshot(snapshot, key), replacedMs }
 }
 
-/** Says that the member `id` has lost state, although all records are whole. */
+/** Records that the member `id` has lost state, although all stored records are intact. */
 export interface LostRecord {
   readonly id: RaftId
   readonly reason: string

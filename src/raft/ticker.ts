@@ -1,5 +1,5 @@
-// Turns time into the core's ticks. A leader that has had no work for a while rests: it gets half an election timeout of ticks at once,
-// and so wakes up and sends heartbeats less often. Work ends the rest, because a busy process may stall.
+// Turns time into the core's ticks. A leader that has been idle for a while "rests": it gets half an election timeout of ticks at once, and
+// so wakes up and sends heartbeats less often. Any work ends the rest, because a busy process may stall.
 
 import { type Clock, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
 
@@ -28,7 +28,7 @@ export class Ticker {
     const restTicks = Math.floor(electionTicks / 2)
     const restMs = untilMultipleMs(clock.nowMs(), restTicks * tickMs)
     const mayRest = isLeader() && this.#ticksWithoutWork >= REST_AFTER_ELECTION_TIMEOUTS * electionTicks
-    // A shorter rest would let the core's time run ahead.
+    // Rests only for nearly the full period. A shorter rest would make the core's ticks run ahead of real time.
     this.#isResting = mayRest && restMs > (restTicks - 1) * tickMs
     const count = this.#isResting ? restTicks : 1
     this.#timer = clock.setTimer(this.#isResting ? restMs : tickMs, () => {
