@@ -36,7 +36,7 @@ export interface CurrentPayload extends Omit<WantedPayload, 'Digest'> {
   readonly Version: number
   /** undefined if the daemon does not reveal the contents */
   readonly Digest: string | undefined
-  /** A route reads it. Routes always read the newest version, so a stack cannot return to an older one. */
+  /** An HTTP route uses the object. Routes always use the newest version, so a stack cannot return to an older version. */
   readonly isRouted?: boolean
 }
 
