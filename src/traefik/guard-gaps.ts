@@ -1,4 +1,4 @@
-// Finds the places where a guard of one service does not cover what its author expects of another service.
+// Finds routes that are less protected than a service's author expects, because a guard (access check) of one service misses another.
 
 import { checksClient, type Route, routeUrl } from '../api/routes/route.ts'
 import { groupBy } from '../lib/collections/group-by.ts'
@@ -11,7 +11,7 @@ export interface NamedRoute {
 }
 
 export interface GuardGap {
-  /** those that the text is about */
+  /** the routes that `text` is about */
   readonly routes: readonly NamedRoute[]
   readonly text: string
 }
@@ -27,7 +27,7 @@ export function guardGaps(all: readonly NamedRoute[]): readonly GuardGap[] {
   })
 }
 
-/** Nothing records that a canary once had a main service, so the warning must come while it has one. */
+/** Warns while the canary still has a main service, because nothing records later that it once had one. */
 function canaryGaps(canary: NamedRoute, ofHost: readonly NamedRoute[]): readonly GuardGap[] {
   if (canary.route.steps.some(({ kind }) => kind === 'redirect')) return []
   const url = routeUrl(canary.route)
@@ -60,13 +60,10 @@ function guardsOf({ route }: NamedRoute): readonly string[] {
   return [...new Set(kinds)]
 }
 
-/**
- * Traefik compares priorities across hosts. The proxy tries names first, so that no service can take the requests for
- * the host of another one.
- */
+/** Traefik compares priorities across hosts. Our proxy tries exact names first, so that no service can take over another's host. */
 function hostGaps(wide: NamedRoute, byHost: ReadonlyMap<string, readonly NamedRoute[]>): readonly GuardGap[] {
   const { scheme, path, priority, match } = wide.route
-  // Only our own labels match folders, and they promise that a name comes first.
+  // Only our own labels use `folder`, and for them an exact host name takes precedence by design.
   if (match === 'folder') return []
   const isCopy = ({ service, route }: NamedRoute): boolean =>
     service === wide.service && route.scheme === scheme && route.priority === priority && route.path === path
@@ -82,7 +79,7 @@ function hostGaps(wide: NamedRoute, byHost: ReadonlyMap<string, readonly NamedRo
   return [{ routes: [wide, ...missed], text }]
 }
 
-/** A user's expression could stall a manager, so only the domain at its end counts. */
+/** Evaluating a user's regular expression could stall a manager, so only the literal domain at its end is compared. */
 function hostTest({ host: outer, when = [] }: Route): (host: string) => boolean {
   const domains = when.flatMap((condition) => {
     if (condition.kind !== 'host' || condition.regex.includes('|')) return []

@@ -29,7 +29,7 @@ function traefikTypo(label: string): readonly string[] {
   return [`label ${label} has no effect: did you mean traefik${rest}?${open}`]
 }
 
-/** The proxy reads the labels of a service, and a stack file gives those under `labels:` to its containers. */
+/** The proxy reads only service labels, but `labels:` in a stack file sets container labels. */
 export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, readsTraefik: boolean): readonly string[] {
   const isOurs = (label: string): boolean => isRouteOption(`${label}.`)
   const misplaced = Object.keys(TaskTemplate?.ContainerSpec?.Labels ?? {})
@@ -43,7 +43,7 @@ export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, read
   return [isOpen ? `${text}. ${ROUTES_ARE_OPEN}` : text]
 }
 
-/** @param ports those that the container is known to have */
+/** @param ports the ports that the container is known to have */
 export function portMistakes(route: Route, ports: readonly number[]): readonly string[] {
   const { port, options } = route
   const taken = `${routeUrl(route)} leads to port ${port} of the container`
@@ -51,7 +51,7 @@ export function portMistakes(route: Route, ports: readonly number[]): readonly s
     return [
       `${taken}, in plain HTTP: the port in a route is the container's, so remove it, or set ${HTTP_LABEL}.protocol=https if the container speaks HTTPS`,
     ]
-  // Only our own labels write a port into a URL, and only they match folders.
+  // `folder` identifies our own labels, the only ones that put a port into a URL.
   if (port === 80 && route.match === 'folder' && ports.length > 0 && !ports.includes(80))
     return [
       `${taken}, but its known ports are ${ports.join(', ')}: the port in a route is the container's, not the proxy's`,

@@ -1,4 +1,4 @@
-// Finds the settings that stand for the flags of Traefik's own service about proxies in front of it.
+// Suggests the cluster settings that replace a Traefik service's flags for trusted upstream proxies.
 
 import { sendersIn } from '../api/routes/route-values.ts'
 import { PROXY } from '../api/settings/proxy.ts'
@@ -6,7 +6,7 @@ import type { ContainerSpec } from '../api/spec.ts'
 
 const OPTIONS = { forwardedHeaders: PROXY.trustedProxies.label, proxyProtocol: PROXY.proxyProtocolFrom.label } as const
 
-/** Returns sentences for users. The settings apply to both ports, so they get the ranges of all entry points. */
+/** Returns advice for users. Our settings apply to both HTTP and HTTPS, so they get the ranges of all entry points. */
 export function traefikFrontAdvice({ Command = [], Args = [], Env = [] }: ContainerSpec): readonly string[] {
   const words = [
     ...Command,

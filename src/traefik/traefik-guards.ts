@@ -1,4 +1,4 @@
-// Translates those of Traefik's middlewares that decide who gets in.
+// Translates Traefik's access control middlewares.
 
 import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from '../api/routes/header-values.ts'
 import type { RouteStep } from '../api/routes/route.ts'
@@ -11,7 +11,7 @@ const WEAK_USER = /^[\w.@+-]{1,128}:(?:\$(?:apr)?1\$[^$\s]{1,8}\$[./A-Za-z0-9]{2
 export function basicAuthStep(options: TraefikOptions): RouteStep {
   if (options.unread.includes('basicauth.usersfile') && !options.unread.includes('basicauth.users'))
     throw new ValueError('the proxy cannot read basicauth.usersfile: list the users in basicauth.users')
-  // The last line of a user counts.
+  // If a user is listed twice, the last line wins.
   const lines = [...new Map(options.required('users', itemsOf).map((line) => [line.split(':')[0], line])).values()]
   const weakUsers = lines.filter((line) => WEAK_USER.test(line))
   const others = lines.filter((line) => !WEAK_USER.test(line))
@@ -40,10 +40,10 @@ export function allowStep(options: TraefikOptions): RouteStep {
   return { kind: 'allow', ranges: options.required('sourcerange', rangesOf), status }
 }
 
-/** @param stack of the service whose labels define the middleware */
+/** @param stack the stack of the service whose labels define the middleware */
 export function forwardAuthStep(options: TraefikOptions, stack: string | undefined): RouteStep {
   const { peer, uri } = options.required('address', (text) => peerUrlOf(text, stack))
-  // The proxy always writes the forwarded headers itself, and holds no body in memory.
+  // These options are irrelevant: the proxy always writes the forwarded headers itself, and never buffers a body.
   options.skip('trustforwardheader', 'headerfield', 'maxbodysize', 'maxresponsebodysize', 'tls')
   for (const option of ['forwardbody', 'preserverequestmethod'])
     if (options.isOn(option)) throw new ValueError(`forwardauth.${option} is not supported`)

@@ -23,7 +23,7 @@ const SWITCHED_HEADERS = {
   browserxssfilter: { name: 'X-Xss-Protection', value: '1; mode=block' },
 } as const
 
-/** @throws {ValueError} only for what concerns the request. An invalid header of the answer stays unread. */
+/** @throws {ValueError} only for options that affect the request. An invalid response header stays in `options.unread`. */
 export function headerSteps(options: TraefikOptions, scheme: Route['scheme']): readonly Step<never>[] {
   const isDevelopment = options.isOn('isdevelopment')
   const hosts = options.optional('allowedhosts', (text) => itemsOf(text).map(allowedHostOf))

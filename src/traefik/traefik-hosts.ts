@@ -1,5 +1,5 @@
-// Translates Traefik's HostRegexp. The proxy finds routes and certificates by host, so an expression becomes names or
-// a wildcard where it can.
+// Translates Traefik's HostRegexp. The proxy looks up routes and certificates by host, so an expression is converted to host names or a
+// wildcard where possible.
 
 import { quoted, regexOf } from '../api/routes/go-regex.ts'
 import type { Route } from '../api/routes/route.ts'
@@ -11,7 +11,7 @@ const VARIABLE = /\{[a-z_]\w*(?::((?:[^{}]|\{[\d,]+\})+))?\}/i
 const EVERY_HOST = /^\^?(?:\(\?:)?\(?(?:\.|\[a-z(?:0-9)?(?:-\.|\.-)\])[+*]\)?\$?$/
 const CHOICE = /\((?:\?:)?((?:[\w|-]|\\\.)*)\)(\?)?/
 
-/** The expression for a template of Traefik 2; undefined if the text has no variable. */
+/** The regular expression for a Traefik 2 template; undefined if the text has no variable. */
 export function templateRegex(text: string, byDefault: string): string | undefined {
   if (!VARIABLE.test(text)) return undefined
   const parts: readonly (string | undefined)[] = text.split(VARIABLE)
@@ -23,7 +23,7 @@ export function hostsMatching(text: string): readonly Pick<Route, 'host' | 'when
   if (EVERY_HOST.test(regex)) return [{ host: '' }]
   const names = /^\^.*\$$/.test(regex) ? namesOf(regex.slice(1, -1)) : undefined
   if (names) return names.map((host) => ({ host }))
-  // A dot after the name must not lead around a guard.
+  // Also matches a trailing dot, so that a client cannot bypass an access check by appending one to the host name.
   const when = [{ kind: 'host', regex: `(?i)${regex.replace(/(?<!\\)\$(?=$|[|)])/g, '\\.?$$')}` } as const]
   const [, first = '', domain] = /^(.*?)((?:\\\.[\w-]+){2,}|\\\.localhost)\$?$/.exec(regex) ?? []
   const wildcard =
@@ -42,7 +42,7 @@ function hostRegexOf(text: string): string {
   return regexOf(template === undefined ? text : `^${template}$`)
 }
 
-/** All names that the expression matches, if it has nothing but text and choices. */
+/** All names that the expression matches; undefined unless it consists only of literal text and alternatives. */
 function namesOf(regex: string): readonly string[] | undefined {
   let open: readonly string[] = [regex]
   while (open.length <= MAX_NAMES && open.some((one) => CHOICE.test(one)))

@@ -1,5 +1,5 @@
-// Translates the Traefik labels of a service (versions 2 and 3) into routes, and names what it cannot translate. If
-// that part may restrict access, the routes answer 503: leaving them out would pass their requests to a wider route.
+// Translates the Traefik labels of a service (versions 2 and 3) into routes, and reports what it cannot translate. If an untranslated label
+// may restrict access, the routes answer 503: dropping them would pass their requests to a broader route.
 
 import { tlsOptions } from '../api/http/route-labels.ts'
 import {
@@ -38,7 +38,7 @@ const KNOWN: readonly RegExp[] = [
   /^traefik\.http\.services\.[^.]+\.loadbalancer\.sticky(\.cookie(\.(name|path|domain|maxage|httponly|secure|samesite))?)?$/,
   /^traefik\.http\.middlewares\./,
 ]
-/** An unknown label that ends like this may be meant to guard a router. */
+/** An unknown label with such an ending may be meant to restrict access to a router. */
 const GUARDING =
   /^traefik\.(?!tcp|udp|frontend)[^.]+\..*\.(middlewares?|parentrefs|tls\.(options?|clientauth.*))(\[\d+\])?$/
 const HINTS: readonly (readonly [RegExp, string])[] = [
@@ -53,7 +53,7 @@ const PUBLIC_NAME =
 interface Reading {
   readonly services: Sections
   readonly middleware: (name: string) => Middleware | undefined
-  /** our own labels about tasks that speak HTTPS */
+  /** the options from our own labels for tasks that serve HTTPS */
   readonly tls: () => RouteOptions
   readonly problems: Set<string>
 }
@@ -110,7 +110,7 @@ export function traefikRoutes(
   }
 }
 
-/** The first label by which Traefik may restrict access to the service. */
+/** The first Traefik label that may restrict access to the service. */
 export function guardingLabel(labels: Labels, shared: Reading['middleware']): string | undefined {
   if (Object.entries(labels).some(([label, value]) => turnsOff(label, value))) return undefined
   const own = sharedMiddlewares([labels])
@@ -141,7 +141,7 @@ function mayGuard(router: Fields, { middleware }: Pick<Reading, 'middleware'>): 
   )
 }
 
-/** The proxy tries the routes of a name first, whatever their priority. So it gets a copy of each guard that outranks them. */
+/** The proxy tries an exact host's routes first, whatever their priority. So guarded wildcard routes are copied to hosts they outrank. */
 function guardsOfWiderHosts(routes: readonly Route[]): readonly Route[] {
   return routes
     .filter(
@@ -179,12 +179,12 @@ function routesOf(name: string, router: Fields, reading: Reading): readonly Rout
       reading.problems.add(
         `router ${name} serves HTTPS only for hosts that another route names, because it has no certificate`,
       )
-    // A redirect of all hosts to HTTPS would hide the other routes without a host, which have no certificate there.
+    // A catch-all redirect to HTTPS gets the lowest priority: it would hide the other routes without a host, which have no certificate.
     return routes.map((route) => (isFallback(route) ? { ...route, priority: 0 } : route))
   })
 }
 
-/** Traefik's own configuration defines the entry points, so only their usual names tell their ports. */
+/** Entry points are defined in Traefik's own configuration, not in labels, so their scheme is guessed from conventional names. */
 function schemesOf(name: string, router: Fields, { problems }: Reading): readonly Route['scheme'][] {
   const hasTls = switchOf(router.get('tls') || String([...router.keys()].some((field) => field.startsWith('tls'))))
   // A router that names no entry point listens on all of them.
@@ -235,12 +235,12 @@ function handlingOf(
   }
 }
 
-// A task trusts the header in which a guard names the user, whichever route the request took.
+// A task trusts the header in which an authentication step passes the user's name, regardless of the request's route.
 
-/** A client may send its own credentials on a route without a guard. */
+/** These headers are never removed, because a client may send its own credentials on a route without authentication. */
 const CREDENTIALS: readonly string[] = ['Authorization', 'Cookie']
 
-/** Makes each route of a service remove the headers that only the guards of its other routes set. */
+/** Makes each route remove the identity headers that only the service's other routes set, so that clients cannot forge them. */
 function withoutForeignIdentities(routes: readonly Route[]): readonly Route[] {
   const all = [...new Set(routes.flatMap(identitiesOf))].filter((name) => !CREDENTIALS.includes(name))
   return routes.map((route) => {

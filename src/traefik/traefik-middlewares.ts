@@ -11,7 +11,7 @@ import { allowStep, basicAuthStep, forwardAuthStep } from './traefik-guards.ts'
 import { headerSteps } from './traefik-headers.ts'
 import { TraefikOptions } from './traefik-options.ts'
 
-/** The labels of one router, service or middleware, by the rest of their names in lower case. */
+/** The labels of one router, service or middleware, keyed by the rest of the label's name in lower case. */
 export type Fields = ReadonlyMap<string, string>
 export type Sections = ReadonlyMap<string, Fields>
 
@@ -19,7 +19,7 @@ export interface Middleware {
   readonly fields: Fields
   /** the stack of the service that defines it */
   readonly stack: string | undefined
-  /** true: services define it in different ways, one of them as a guard */
+  /** true: services define the middleware differently, and at least one definition may restrict access */
   readonly isDisputed: boolean
 }
 
@@ -41,7 +41,7 @@ export function sectionsOf(labels: Labels | undefined, kind: 'routers' | 'servic
   return sections
 }
 
-/** The middlewares of all these services, because a router may use those of any service. */
+/** The middlewares of all these services, because a router may use any service's middleware. */
 export function sharedMiddlewares(all: readonly (Labels | undefined)[]): ReadonlyMap<string, Middleware> {
   const found = new Map<string, Middleware>()
   for (const labels of all)
@@ -57,7 +57,7 @@ export function sharedMiddlewares(all: readonly (Labels | undefined)[]): Readonl
   return found
 }
 
-/** The name in a reference such as `auth@swarm`. Names of other providers keep their suffix, so no label defines them. */
+/** The name in a reference such as `auth@swarm`. Names of other providers keep their suffix, so they match no label. */
 export function referenced(text: string): string {
   return text.toLowerCase().replace(/@(docker|swarm)$/, '')
 }
@@ -118,7 +118,7 @@ function stepsOf(
     case 'redirectscheme': {
       const scheme = options.required('scheme', (text) => wordOf(text, 'https', 'http'))
       const permanent = options.isOn('permanent')
-      // The proxy has no other ports.
+      // The proxy listens only on ports 80 and 443.
       options.ifValid('port', (text) => wordOf(text, scheme === 'https' ? '443' : '80'))
       return scheme === from ? [] : [{ kind: 'redirect', scheme, host: '', permanent }]
     }
@@ -151,16 +151,16 @@ function stepsOf(
         () => [errorPagesStep(options)],
         () => [],
       )
-    // This is an option of the route.
+    // Compression is an option of the route, not a step.
     case 'compress':
       options.skip('')
       options.ifValid('excludedcontenttypes', (text) => wordOf(text, 'text/event-stream'))
       return []
-    // The proxy does this on every route.
+    // The proxy already retries on every route.
     case 'retry':
       options.skip('attempts', 'initialinterval')
       return []
-    // These decide nothing about who gets in, so a route also works without them.
+    // These middlewares do not control access, so a route also works without them.
     case 'ratelimit':
     case 'inflightreq':
     case 'circuitbreaker':
@@ -194,7 +194,7 @@ function statusesOf(text: string): readonly number[] {
   return all.filter((status) => ranges.some(([first = 0, last = first]) => status >= first && status <= last))
 }
 
-/** Writes groups as `$1`, with one digit. */
+/** Validates a replacement, and normalizes group references from `${1}` to `$1`. */
 function replacementOf(text: string): string {
   if (text.length <= MAX_REPLACEMENT && /^(?:[\w/:.=&%~@,+?#-]|\$[1-9](?!\w)|\$\{[1-9]\})+$/.test(text))
     return text.replace(/[{}]/g, '')

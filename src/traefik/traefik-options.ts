@@ -1,4 +1,4 @@
-// The options of one of Traefik's middlewares. What no translation has read stays, so that the caller can name it.
+// The options of one Traefik middleware. Options that are never read stay in `unread`, so that the caller can report them.
 
 import { orElse, switchOf } from '../api/routes/route-values.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
@@ -15,7 +15,7 @@ export class TraefikOptions {
     this.#name = name
     this.#type = type
     if (fields.size > MAX_OPTIONS) throw new ValueError(`the middleware ${name} has more than ${MAX_OPTIONS} labels`)
-    // Traefik also takes the items of a list one by one.
+    // Traefik also accepts a list as separate labels with an index, such as `users[0]`.
     for (const [label, text] of fields) {
       const field = label.replace(/\[\d{1,3}\]$/, '')
       const before = this.#unread.get(field)
@@ -36,7 +36,7 @@ export class TraefikOptions {
     return value
   }
 
-  /** For an option without which a route still works. */
+  /** Like `optional`, but an invalid value gives undefined. For options that a route can work without. */
   ifValid<T>(option: string, parse: (text: string) => T): T | undefined {
     return orElse(
       () => this.optional(option, parse),
@@ -60,7 +60,7 @@ export class TraefikOptions {
     return this.unread.flatMap((field) => (field.startsWith(prefix) ? [field.slice(prefix.length)] : []))
   }
 
-  /** For options that change nothing which a client or a task can see. */
+  /** Marks options as read that have no visible effect on a client or a task. */
   skip(...options: readonly string[]): void {
     for (const option of options) this.optional(option, String)
   }

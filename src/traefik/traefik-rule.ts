@@ -11,7 +11,7 @@ export type Alternative = Pick<Route, 'host' | 'path' | 'match' | 'when'>
 
 const MAX_RULE = 4_096
 const MAX_DEPTH = 16
-/** Each alternative has a copy of its conditions. This limits their length as JSON in all. */
+/** Each alternative has its own copy of the conditions. This limits their total length as JSON. */
 const MAX_CONDITIONS = 64 * 1024
 const ALL: Alternative = { host: '', path: '', match: 'prefix' }
 

@@ -1,4 +1,4 @@
-// Translates the labels of one of Traefik's services: how the proxy speaks to the tasks.
+// Translates the labels of one Traefik service: how the proxy connects to the tasks.
 
 import { STICKY_COOKIE } from '../api/http/route-labels.ts'
 import type { Route, RouteOptions, Step } from '../api/routes/route.ts'
@@ -24,7 +24,7 @@ export function traefikService(
   }
 }
 
-/** undefined if the labels give none. An invalid one is left out, as a browser would do. */
+/** undefined if the labels set no attribute. An invalid attribute is ignored, as a browser would do. */
 function cookieAttributes(option: (key: string) => string | undefined): string | undefined {
   if (!['path', 'domain', 'maxage', 'httponly', 'secure', 'samesite'].some(option)) return undefined
   const valid = (key: string, write: (text: string) => string): readonly string[] => {
