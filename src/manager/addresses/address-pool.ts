@@ -94,13 +94,13 @@ class Segment {
 
   put(value: bigint, holder: string): void {
     const at = this.#at(value)
-    // An address may have got its holder before it was reserved. Reserved addresses are not part of `usable`, so they
-    // are not counted as used either.
+    // An address may have been allocated before it was reserved. Reserved addresses are not part of `usable`, so they are not counted as
+    // used either.
     if (at >= 0 && !this.#reserved.has(at)) this.#used.set(at, holder)
   }
 
   /**
-   * Lets the search continue after this address, unless `follow` has already got the address of a newer holder.
+   * Lets the search continue after this address, unless `follow` was already called for a newer holder.
    * @param createdAt when the holder of the address was created
    */
   follow(value: bigint, createdAt: string): void {

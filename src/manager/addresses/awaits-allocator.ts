@@ -3,7 +3,7 @@
 
 import type { Service } from '../../api/objects.ts'
 
-/** The allocator's name as the source of a service's problem. */
+/** The allocator's name, used as the `source` of a service's problem. */
 export const ALLOCATOR = 'allocator'
 export const PENDING_MESSAGE = 'pending task scheduling'
 

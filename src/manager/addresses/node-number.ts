@@ -6,9 +6,9 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import { addressCount, parseCidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** No ingress network has a block for higher numbers, so nodes get them only when all others are taken. */
+/** No ingress network has a block for a higher number, so nodes get higher numbers only when all lower ones are taken. */
 export const MAX_INGRESS_NODE_NUMBER = 4094
-/** A data plane has 13 bits of a conntrack zone for the number. */
+/** The data plane stores the node number in 13 bits of a conntrack zone. */
 const MAX_NODE_NUMBER = 8190
 
 /** The highest number in a cluster with this spec: each node needs an address in the second half of the node subnet. */

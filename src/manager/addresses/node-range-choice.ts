@@ -1,4 +1,4 @@
-// Chooses the nodes' own address ranges for a new cluster, and checks whether an existing cluster can move to others.
+// Chooses the address ranges that the nodes of a new cluster use internally, and checks whether an existing cluster can change them.
 
 import { ingressSubnetOf } from '../../api/cluster-settings.ts'
 import { hasFixedRanges } from '../../api/data-plane.ts'
@@ -25,11 +25,11 @@ import { uniqueLocalPool } from './subnets.ts'
 interface SubnetSetting {
   readonly field: keyof NodeRanges
   readonly label: string
-  /** What a new cluster tries after the default. */
+  /** Subnets that a new cluster tries if the default overlaps with a route. */
   readonly others: readonly string[]
   readonly excludesNetworks: boolean
   readonly collides: (subnet: string, other: Cidr) => boolean
-  /** Whether a node that stays at the default loses its connections to the others. */
+  /** Whether the range is used between nodes, so that a node that keeps the default loses its connections to the others. */
   readonly leavesNode: boolean
 }
 
@@ -37,7 +37,7 @@ const SUBNET_SETTINGS: readonly SubnetSetting[] = [
   {
     field: 'subnet',
     label: NODE_SUBNET_LABEL,
-    // The last one lies outside the engine's default pools too.
+    // The last subnet is also outside the Docker Engine's default address pools.
     others: ['10.238.0.0/15', '172.16.224.0/19'],
     excludesNetworks: true,
     collides: overlapsWith,
@@ -46,15 +46,15 @@ const SUBNET_SETTINGS: readonly SubnetSetting[] = [
   ...RESERVED_RANGES.map((range) => ({
     ...range,
     collides: (subnet: string, other: Cidr) => collides(range, subnet, other),
-    // The other ranges never leave a node.
+    // The other ranges are only used inside a node.
     leavesNode: range.field === 'ipv6Prefix',
   })),
 ]
 const ENTRY_ADDRESSES: readonly string[] = [DEFAULT_NODE_RANGES.entryAddress, '10.237.254.77', '192.168.254.77']
 
 /**
- * The spec of a new cluster, with a setting for each range whose default the first host has a route into. If routes cover all
- * candidates, the default stays.
+ * Returns the spec for a new cluster. Where a default range overlaps with a route of the first host, a label selects another range. If
+ * routes overlap with all candidates, the default stays.
  * @throws {CodedError} INVALID_ARGUMENT if one of the user's subnets overlaps with a route or with the user's ingress subnet
  */
 export function withNodeRanges(spec: SwarmSpec, routes: readonly string[]): SwarmSpec {
@@ -78,7 +78,7 @@ export function withNodeRanges(spec: SwarmSpec, routes: readonly string[]): Swar
   return Object.keys(chosen).length === 0 ? spec : { ...spec, Labels: { ...chosen, ...spec.Labels } }
 }
 
-/** @throws {CodedError} INVALID_ARGUMENT if the spec has another subnet than the cluster, and the nodes cannot move to it */
+/** @throws {CodedError} INVALID_ARGUMENT if `wanted` changes a node subnet to one that the nodes cannot use */
 export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, wanted: SwarmSpec): void {
   const [now, next] = [nodeRangesOf(view.cluster()?.spec), nodeRangesOf(wanted)]
   const most = maxNodeNumber(wanted)

@@ -44,7 +44,7 @@ export function allocatePorts(view: StoreView, service: Service, taken: Readonly
     return (!holder || holder.id === service.id) && !taken.has(key) && !own.has(key)
   }
   const wanted = service.spec.EndpointSpec?.Ports ?? []
-  // Requested numbers go first, so that none of them is given to a port without a request.
+  // Handle explicitly requested ports first, so that automatic allocation does not take their numbers.
   for (const port of wanted.filter((one) => isIngress(one) && one.PublishedPort)) {
     if (!isFree(port)) return conflict(view, port)
     own.add(portKeyOf(port))

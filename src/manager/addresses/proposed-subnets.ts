@@ -11,7 +11,7 @@ const OF_STORE = new WeakMap<StoreView, ProposedSubnets>()
 export class ProposedSubnets {
   readonly #tree = new CidrTree<Network>()
 
-  /** All requests on one manager share one memory. */
+  /** All requests on one manager share one instance. */
   static of(store: StoreView): ProposedSubnets {
     const proposed = OF_STORE.get(store) ?? new ProposedSubnets()
     OF_STORE.set(store, proposed)

@@ -27,7 +27,7 @@ export function parseRoute(text: string): Cidr | undefined {
   return cidr && cidr.prefix > EVERYWHERE_PREFIX ? cidr : undefined
 }
 
-/** The store gives the same list of nodes until a node changes. */
+/** A cache. The list can be its key, because the store returns the same array until a node changes. */
 const OF_NODES = new WeakMap<readonly Node[], ReadonlyCidrTree<ReportedRoute>>()
 
 /** All routes that nodes report, without duplicates. */
@@ -47,8 +47,8 @@ export function reportedRoutes(view: Pick<StoreView, 'list'>): ReadonlyCidrTree<
 }
 
 /**
- * Finds a node's routes that overlap with cluster networks, or with the subnets that every node uses for itself. A route within one that
- * has a problem gets none, because a VPN has a route for each of its peers.
+ * Finds a node's routes that overlap with cluster networks, or with the subnets that every node uses for itself. A route inside an already
+ * reported route is skipped, because a VPN has a route for each of its peers.
  */
 export function overlapProblems(view: StoreView, routes: readonly string[]): readonly DataPlaneProblem[] {
   const ranges = nodeRangesOf(view.cluster()?.spec)

@@ -40,7 +40,7 @@ export type NetworkAllocation =
 export interface AllocateNetworkOptions {
   /** routes of the nodes, which automatically chosen subnets avoid */
   readonly avoid?: Taken
-  /** subnets in unanswered proposals, which they avoid too */
+  /** subnets in unanswered proposals, which automatically chosen subnets avoid too */
   readonly proposed?: Taken
 }
 
@@ -77,8 +77,8 @@ export function allocateNetwork(
   }
   const subnets = given.map(({ config, cidr }) => subnetOf(config, cidr))
   if (spec.EnableIPv4 !== false && !given.some(({ cidr }) => cidr.family === 4)) {
-    // If routes cover all pools (for example 10.0.0.0/8 behind a VPN), the network gets a subnet that overlaps with a
-    // route: that is better than no subnet. A proposal may fail, so the store decides who gets the last one.
+    // If routes cover all pools (for example 10.0.0.0/8 behind a VPN), the network gets a subnet that overlaps with a route: that is better
+    // than no subnet. As a last resort, try a subnet of an unanswered proposal, which may still fail.
     const cidr = spec.Ingress
       ? ingressSubnet(view, avoid)
       : (nextSubnet(view, [avoid, proposed]) ?? nextSubnet(view, [proposed]) ?? nextSubnet(view, []))
@@ -119,7 +119,7 @@ interface Given {
 
 const OVERLAP = 'Pool overlaps with other one on this address space'
 
-/** The range of the nodes that keeps a network from having this subnet. */
+/** The nodes' internal address range that overlaps with `cidr`, if any. No network may use such a subnet. */
 function overlappedRange(view: Pick<StoreView, 'cluster'>, cidr: Cidr): string | undefined {
   const ranges = nodeRangesOf(view.cluster()?.spec)
   const own = parseCidr(ranges.subnet)
