@@ -47,8 +47,8 @@ export class AddressBook {
   readonly #reserved = new Map<string, Reservation[]>();
 
   /**
-   * Builds the book again from the store, and yields undefined where the caller may pause. The caller must pass the
-   * events of a pause to `observe`.
+   * Builds the book again from the store, and yields undefined where the caller may pause. The caller must pass events that occur during a
+   * pause to `observe`.
    */
   *build(view: StoreView): Iterable<undefined> {
     this.#pools.clear()

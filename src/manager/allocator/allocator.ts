@@ -1,12 +1,11 @@
-// Allocates published ports and virtual addresses for services, and addresses for tasks, which then go from NEW to
-// PENDING. If something cannot be allocated, the service and its tasks show the reason, and the allocator tries again
-// when a port or address becomes free.
+// Allocates published ports and virtual addresses for services, and addresses for tasks, which then go from NEW to PENDING. If something
+// cannot be allocated, the service and its tasks show the reason, and the allocator tries again when a port or address becomes free.
 //
 // Most tasks skip that step, because the orchestrator asks for their addresses before it creates them (`withAddresses`).
 //
-// In the ingress network, each node has its own block of addresses. So a task gets its address there only after the
-// scheduler has chosen a node, and before the task is sent to that node. The same holds in all networks for a task that
-// had to wait for a node, because the scheduler takes its addresses back meanwhile.
+// In the ingress network, each node has its own block of addresses. So a task gets its address there only after the scheduler has chosen a
+// node, and before the task is sent to that node. The same holds in all networks for a task that had to wait for a node, because the
+// scheduler releases its addresses meanwhile.
 
 import { awaitsAddresses, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
@@ -44,7 +43,7 @@ const STARVED_RETRY_MS = 5_000
  * of a service is its id; the key of a plain container is this prefix with the id of its task.
  */
 const ATTACHMENT = 'attachment/'
-/** With a service's id: the key under which the addresses in the orchestrator's proposals are reserved. */
+/** This prefix and a service's id form the key that reserves the addresses in the orchestrator's proposals. */
 const CREATION = 'creation/'
 
 type Attached = { readonly attachments: readonly Attachment[] } | { readonly problem: Problem; readonly region: Region }
@@ -83,7 +82,7 @@ export class Allocator implements Controller {
     if (event.objectKind === 'service') {
       if (next?.kind === 'service' && needsAllocation(view, next)) yield event.id
       if (event.kind !== 'create') {
-        // Each notes again whether it is still blocked.
+        // Retry all blocked services. `reconcile` adds a service to the set again if it is still blocked.
         yield* this.#blocked
         this.#blocked.clear()
       }
@@ -112,14 +111,14 @@ export class Allocator implements Controller {
     return this.#pass(view, service, [...tasks.filter(awaitsAddresses), ...fresh], nowMs)
   }
 
-  /** Whether the next change of a new service will bring its ports and virtual addresses, or the reason why it has none. */
+  /** Whether the allocator is about to give a new service its ports and virtual addresses, or to report why it cannot. */
   isAboutToAllocate(view: StoreView, service: Service): boolean {
     return this.#hasReadStore && !service.endpoint && !service.problem && needsAllocation(view, service)
   }
 
   /**
-   * The creation of a task as PENDING with its addresses, which saves every manager two changes. Returns other changes as they are, and
-   * also a task that has to wait. Call `created` when the proposal is answered.
+   * Returns a function that changes the creation of a NEW task into that of a PENDING task with addresses, which saves two writes. Other
+   * changes, and tasks that must wait, pass through unchanged. Call `created` when the proposal is answered.
    */
   withAddresses(view: StoreView, service: Service): (change: Change) => Change {
     let isReady: boolean | undefined
@@ -374,7 +373,7 @@ function passOn(service: Service, task: Task, attachments: readonly Attachment[]
   ]
 }
 
-/** Gives an assigned task its last addresses, and removes the error with which it has waited for them. */
+/** Gives an assigned task its remaining addresses, and clears the error that it showed while it waited for them. */
 function completed(task: Task, attachments: readonly Attachment[], nowMs: number): readonly Change[] {
   const update: Change = { kind: 'update', object: { ...task, attachments }, expectedVersion: task.meta.version }
   const { state, message, error } = task.status
@@ -384,7 +383,7 @@ function completed(task: Task, attachments: readonly Attachment[], nowMs: number
 
 /**
  * Shows the error on the task, which keeps waiting.
- * @param isOfNode only the task's node lacks an address. An assigned task is then rejected before it is sent there, so that the
+ * @param isOfNode only the task's node is out of addresses. An assigned task is then rejected before it is sent to the node, so that the
  * orchestrator replaces it.
  */
 function refusal(task: Task, error: string, nowMs: number, isOfNode = false): readonly Change[] {
