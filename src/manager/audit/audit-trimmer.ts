@@ -1,4 +1,4 @@
-// Keeps the audit log within its limit. A full log loses a tenth at once, so that trimming takes one Raft entry for each 200 records.
+// Keeps the audit log within its limit. A full log is trimmed by a tenth at once, so that one Raft entry removes many records.
 
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { settingValue } from '../../api/settings/setting.ts'

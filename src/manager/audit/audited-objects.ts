@@ -9,7 +9,7 @@ import { changedFields, newValues } from './changed-fields.ts'
 
 const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'user'] as const
 
-/** Tasks come last, because they only follow from the other changes, and a record that is too long loses its end. */
+/** Tasks come last: an overlong record is cut at the end, and task changes are only consequences of the other changes. */
 export function changedObjects(view: StoreView, transaction: Transaction): readonly AuditedObject[] {
   const objects: AuditedObject[] = []
   for (const change of transaction) {
@@ -26,7 +26,7 @@ export function changedObjects(view: StoreView, transaction: Transaction): reado
         auditedObject(view, change.object, 'update'),
       ]
       objects.push(withValues({ ...is, Fields }, old, change.object))
-      // An object that changes its stack must show in the records of both.
+      // If an object moves to another stack, the record must appear in the audit log of both stacks.
       if (was.Stack !== undefined && was.Stack !== is.Stack) objects.push(was)
     } else if (change.kind === 'remove') {
       const old = view.get(change.objectKind, change.id)
@@ -40,7 +40,7 @@ export function changedObjects(view: StoreView, transaction: Transaction): reado
   return objects.sort((a, b) => Number(a.Kind === 'task') - Number(b.Kind === 'task'))
 }
 
-/** What a request stores on the way to its release: specs, the record of earlier changes, and the end of the release that it overtakes. */
+/** Whether the change is only a side effect of storing a release: a revision, a release for outside changes, or a release update. */
 export function isBookkeeping(change: Change): boolean {
   if (change.kind !== 'create' && change.kind !== 'update') return false
   const { object } = change

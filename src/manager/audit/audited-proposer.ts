@@ -11,7 +11,7 @@ import type { Change, Proposer, StoreView } from '../store/types.ts'
 import { changedObjects, isBookkeeping } from './audited-objects.ts'
 
 export interface AuditedRequest {
-  /** the same in every attempt; letters and digits */
+  /** the same in every attempt of the request; consists of letters and digits */
   readonly id: string
   readonly caller: Caller
   readonly action: Action

@@ -1,12 +1,12 @@
-// Names the fields that an update changes, and their new values where these are no secret. The keys of maps and the names of environment
-// variables are part of a path. Any other list is one field, because its elements are values, and a value may be a secret.
+// Lists the fields that an update changes, with their new values unless those may be secret. A field's path includes map keys and the names
+// of environment variables. Any other list counts as one field, because its elements are values and may be secret.
 
 import type { Stack, StoreObject, User } from '../../api/objects.ts'
 import { isRecord, specsEqual } from '../../api/spec-equality.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** `TaskTemplate.ContainerSpec.Env[PASSWORD]`, `Labels[a.b]`, `rootCa.joinTokens.worker` */
+/** Returns paths such as `TaskTemplate.ContainerSpec.Env[PASSWORD]`, `Labels[a.b]` or `rootCa.joinTokens.worker`. */
 export function changedFields(before: StoreObject, after: StoreObject): readonly string[] {
   const paths: string[] = []
   compare(askedFor(before), askedFor(after), '', paths)
@@ -45,7 +45,7 @@ function compareVariables(before: unknown, after: unknown, path: string, paths: 
   for (const name of changed) paths.push(name === '' ? path : `${path}[${name}]`)
 }
 
-/** An element without a usual name before its `=` may be a value that was pasted there, so it goes under the name ''. */
+/** An element that does not start with a normal `NAME=` may be a secret pasted by mistake, so it is grouped under the name ''. */
 function variables(list: unknown): ReadonlyMap<string, string> {
   const byName = new Map<string, string>()
   for (const item of Array.isArray(list) ? list.map(String) : []) {
@@ -55,7 +55,7 @@ function variables(list: unknown): ReadonlyMap<string, string> {
   return byName
 }
 
-// The values that an audit record may hold. The list is closed, because any other field may hold a secret.
+// An audit record may contain only the values listed here, because any other field may hold a secret.
 
 type Values = Readonly<Record<string, string>>
 

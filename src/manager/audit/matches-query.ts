@@ -7,7 +7,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 export interface AuditQuery {
   readonly sinceMs: number
   readonly untilMs: number
-  /** who asked, or whose rights an admin tried */
+  /** matches the user who sent the request, or the user whom an admin impersonated */
   readonly users: readonly string[]
   readonly stacks: readonly string[]
   readonly outcomes: readonly string[]
@@ -15,7 +15,7 @@ export interface AuditQuery {
   readonly objects: readonly string[]
 }
 
-/** Shorter texts would find objects by chance. */
+/** Minimum length of an id prefix. A shorter prefix would match objects by chance. */
 const SHORTEST_PREFIX = 8
 
 export function matchesQuery(query: AuditQuery, { Time, User, As, Outcome, Objects }: AuditRecord): boolean {

@@ -1,5 +1,5 @@
-// The leader changes the services of a release after the request has ended, and perhaps not all of them. So each of these writes has a
-// record of its own, in the name of the user who asked for the release.
+// The leader changes the services of a release after the request has ended, and may not get to all of them. So each of these writes gets
+// its own audit record, in the name of the user who requested the release.
 
 import { storedRecord } from '../../api/audit.ts'
 import type { Release } from '../../api/objects.ts'

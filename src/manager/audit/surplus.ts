@@ -1,5 +1,5 @@
-// Decides which records a full audit log gives up: always the oldest of the largest share. So a flood of one user's requests pushes out
-// only his own records of that topic, until his share is no larger than the others.
+// Decides which records to drop from a full audit log. Records are grouped by user and topic into shares, and the largest share loses its
+// oldest records. So a user who floods the log only pushes out their own records, until their share is no larger than others.
 
 import type { Audit } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -16,7 +16,7 @@ export function compareRecords(a: Audit, b: Audit): number {
   return a.meta.version - b.meta.version || compareText(a.id, b.id)
 }
 
-/** The weights of the log's shares. They are kept up to date, so that trimming reads only the oldest records. */
+/** Tracks the total weight of each share incrementally, so that trimming reads only the oldest records. */
 export class Shares {
   readonly #weights = new Map<string, number>()
   #total = 0
@@ -66,7 +66,7 @@ export class Shares {
   }
 }
 
-/** All services have one share, because a deployer can make as many of them as he likes. */
+/** All services count as one user, because a deployer can create any number of services. */
 function shareOf({ user, topic }: Audit): string {
   return `${topic} ${user.startsWith('service:') ? 'service:' : user}`
 }
