@@ -1,5 +1,5 @@
-// A node that hears that it was removed deletes its containers, so a follower has to be sure. A follower that catches up cannot tell how far
-// it is behind, and may not know of the node's join yet. So it is sure only after a linearizable read that began after the node had called.
+// Confirms that a node is really absent from the store, because a node that is told it was removed deletes its containers. A follower that
+// is catching up may not have seen the node's join yet. So it relies only on a linearizable read that began after the node's request.
 
 export class AbsentNodes {
   readonly #readIndex: () => Promise<unknown>
@@ -10,7 +10,7 @@ export class AbsentNodes {
     this.#readIndex = readIndex
   }
 
-  /** Call this for a node that the store lacks. Returns false at first; the node then calls again. */
+  /** Call this for a node that is not in the store. The first call starts the read and returns false; the node then retries. */
   isConfirmed(nodeId: string): boolean {
     const known = this.#isConfirmed.get(nodeId)
     if (known !== undefined) return known

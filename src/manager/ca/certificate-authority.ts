@@ -160,7 +160,7 @@ export class CertificateAuthority {
   #roleOf(token: string): 'worker' | 'manager' {
     parseJoinToken(token)
     const { joinTokens } = this.#cluster().rootCa
-    // Both tokens are always compared, so that the duration reveals nothing.
+    // Both tokens are always compared, so that the timing does not reveal which one matched.
     const manager = sameToken(token, joinTokens.manager)
     const worker = sameToken(token, joinTokens.worker)
     if (manager) return 'manager'

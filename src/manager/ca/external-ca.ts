@@ -17,7 +17,7 @@ const TIMEOUT_MS = 5000
 const MAX_ANSWER_BYTES = 256 * 1024
 /** The CFSSL profile with which an external CA signs the certificate of another CA. The name is Swarm's. */
 const CROSS_SIGN_PROFILE = 'CA'
-/** The X.509 extension that makes a certificate one of a CA: `CA:TRUE` in DER. */
+/** The X.509 extension that marks a CA certificate: `CA:TRUE` in DER. */
 const BASIC_CONSTRAINTS = { id: '2.5.29.19', critical: true, value: '30030101ff' }
 
 /**

@@ -1,6 +1,6 @@
-// Rotation of the cluster's root certificate. Nodes renew their certificates as soon as their session with the leader
-// names the new root. When every node has a certificate of the new root, the rotation ends and the join tokens change.
-// A node that is down delays the end until it returns or is removed.
+// Rotation of the cluster's root certificate. Nodes renew their certificates as soon as the leader announces the new root in their session.
+// When every node has a certificate of the new root, the rotation ends and the join tokens change. A node that is down delays the end until
+// it returns or is removed.
 
 import type { Cluster, Node } from '../../api/objects.ts'
 import { tlsInfo } from '../../lib/net/x509-node.ts'
