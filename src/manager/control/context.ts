@@ -19,7 +19,7 @@ export interface ControlContext {
   readonly objectId: string
   /** shared by all attempts of a removal; undefined if there is only one attempt */
   readonly removal?: Removal
-  /** the caller's; undefined: an admin's. The proposer enforces them. */
+  /** the caller's rights, which the proposer enforces; undefined means admin rights */
   readonly rights?: Rights
 }
 

@@ -11,13 +11,13 @@ import { isJob } from '../tasks/service-settings.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { serviceStatus } from './services/services.ts'
 
-/** With more changed services than this, all are compared. So a reader who has stopped costs no further memory. */
+/** If more services than this have changed, all services are compared. This bounds the memory for a client that stops reading. */
 const MAX_CHANGED = 1_000
 
-/** The JSON that a reader has of each object, by its id. */
+/** The JSON last sent to the client for each object, by object id. */
 type Sent = ReadonlyMap<string, string>
 
-/** What one reader has been told. */
+/** Remembers what one client has received, so that only changes are sent. */
 export class Overview {
   readonly #view: StoreView
   #nodes: Sent | undefined
@@ -36,7 +36,7 @@ export class Overview {
     const object = next ?? old
     if (object?.kind === 'task') this.#changed.add(object.serviceId)
     if (object?.kind === 'service') this.#changed.add(object.id)
-    // A node's state and labels count for the services that have tasks on it.
+    // A node's state and labels affect the services that have tasks on it.
     if (object?.kind === 'node')
       for (const task of wholeView(this.#view).tasksOfNode(object.id)) this.#changed.add(task.serviceId)
     if (objectKind === 'network' || objectKind === 'stack' || this.#changed.size > MAX_CHANGED) this.#changed = 'all'
@@ -137,7 +137,7 @@ function portText({ PublishedPort, TargetPort = 0, Protocol }: PortConfig): stri
 }
 
 function overviewTasks(view: StoreView, service: Service): readonly OverviewTask[] {
-  // Redacted specs would hide a changed variable, so the stored ones are compared.
+  // Compare the stored specs, because redacted specs would hide a changed variable.
   const outdated = new DirtyTasks(storedObject(view, service))
   const isOutdated = (task: Task): boolean =>
     outdated.has(storedObject(view, task), wholeView(view).get('node', task.nodeId))

@@ -43,7 +43,7 @@ export async function removeChannel(context: ControlContext, name: string): Prom
   await proposeRemoval(context, 'channel', id, () => [{ kind: 'remove', objectKind: 'channel', id }])
 }
 
-/** @param seconds 0 ends the silence */
+/** @param seconds 0 unmutes the channel */
 export async function muteChannel(context: ControlContext, name: string, seconds: number): Promise<void> {
   const { id, type } = requireChannel(context.view, name)
   if (type === 'heartbeat')
@@ -53,7 +53,7 @@ export async function muteChannel(context: ControlContext, name: string, seconds
   await changeChannel(context, id, () => ({ mutedUntilMs }))
 }
 
-/** Sends a test at once, also to a channel that is muted or waits, and stores the outcome. */
+/** Sends a test message at once, even if the channel is muted or rate-limited, and stores the outcome. */
 export async function testChannel(
   context: ControlContext,
   name: string,

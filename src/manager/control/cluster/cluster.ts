@@ -40,7 +40,7 @@ export async function updateCluster(
   external: ExternalSigner,
 ): Promise<void> {
   const cluster = requireCluster(context.view)
-  // Docker's SDKs send a spec without labels unless the caller names some, for example to rotate a token.
+  // Docker's SDKs send a spec without labels unless the caller passes some, for example when they only rotate a token.
   const labels = spec.Labels ?? settingsAndAccesses(cluster.spec.Labels)
   const wanted = swarmSpecWithDefaults({ ...spec, Labels: withoutNewAccesses(labels, cluster.spec.Labels) })
   validateSwarmSpec(wanted, cluster.spec)

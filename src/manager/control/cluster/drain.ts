@@ -8,7 +8,7 @@ import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { volumeHolds } from '../../volumes/retirement.ts'
 
-/** The scheduler may lack a node for a moment, as after an election. */
+/** A task may be without a node for this long before that counts as a problem, for example after an election. */
 const PLACE_WITHIN_MS = 10_000
 const MAX_FAILED_SUCCESSORS = 3
 
@@ -27,7 +27,7 @@ function taskHold(view: StoreView, task: Task, nowMs: number): HoldJson {
   const { id, serviceId, serviceName, slot, nodeId } = task
   const hold = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}` }
   if (!isLive(task)) return { ...hold, Passes: true, State: 'stopping' }
-  // A task runs until its successor is prepared and has its turn or, with the order start-first, until its successor runs.
+  // A task runs until its successor is prepared and it is this task's turn to stop. With start-first, it runs until its successor runs.
   const others = slot === 0 ? [] : view.tasksOfSlot(serviceId, slot).filter((other) => other.nodeId !== nodeId)
   const successor = newest(others.filter(isLive))
   if (!successor) return { ...hold, Passes: true, State: task.status.state }

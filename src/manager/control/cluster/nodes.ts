@@ -46,7 +46,7 @@ export async function updateNode(
     const current = find(view, 'node', input)
     validateLabelSize(spec.Labels, current.spec.Labels)
     if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, observation, current)
-    // The node's own reports also raise its version, often just after it has joined. They conflict with no spec.
+    // The node's own reports also raise its version, often just after it has joined. Only a changed spec makes the request outdated.
     if (version < view.specUnchangedSince(current) || version > current.meta.version) throw outOfSequence()
     const { drainedAt = formatTime(context.clock.wallMs()), ...rest } = current
     const object = { ...rest, spec, ...(spec.Availability === 'drain' && { drainedAt }) }
@@ -69,8 +69,8 @@ function checkDemotion(view: StoreView, observation: ManagerObservation, node: N
 }
 
 /**
- * Removes a node. Its tasks become ORPHANED, because no worker will report on them any more. Without `force`, it refuses while a volume
- * needs the node, even one that is on its way.
+ * Removes a node. Its tasks become ORPHANED, because no worker will report on them any more. Without `force`, the removal is refused while
+ * a volume needs the node, even if that volume is already being moved away.
  */
 export async function removeNode(context: ControlContext, input: string, force: boolean): Promise<void> {
   // If the node has more tasks than fit into one transaction, the first ones become ORPHANED before the removal.
@@ -99,7 +99,7 @@ function requireRemovable({ view, clock }: ControlContext, node: Node, force: bo
   return node
 }
 
-/** Docker's reason not to remove the node; undefined if it has none. */
+/** The error with which Docker would refuse to remove the node; undefined if Docker would allow it. */
 export function removalRefusal(node: Node, force: boolean): CodedError | undefined {
   if (node.manager !== undefined) {
     return managerRefusal(

@@ -1,4 +1,4 @@
-// The start and the end of a task's container, as an engine would report them. Restricted callers get no events from engines.
+// Builds start and die events for a task's container in the engine's format, because restricted callers get no engine events.
 
 import { type Task, taskName } from '../../../api/objects.ts'
 import { isTerminal } from '../../../api/spec.ts'

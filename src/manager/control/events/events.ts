@@ -50,12 +50,12 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
   }
 }
 
-/** A change through a machine's own socket has no user, so its event stays as in Docker. */
+/** A change made through a machine's local socket has no user, so its event has only Docker's attributes. */
 function userOf({ user }: Pick<StoreEvent, 'user'>): ClusterEvent['attributes'] {
   return !user || user.startsWith('machine:') ? {} : { user }
 }
 
-/** A release ends a second time if it has failed and recovers. */
+/** A release that fails and later recovers gets a second `end` event. */
 function releaseEvent(old: Release | undefined, next: Release): ClusterEvent | undefined {
   const { id, stack, number, cause, state, steps, meta } = next
   if (old?.state === state) return undefined
@@ -76,7 +76,7 @@ function releaseEvent(old: Release | undefined, next: Release): ClusterEvent | u
   }
 }
 
-/** Engines report the creation and removal of volumes themselves, so only a change of node and new trouble are events of the cluster. */
+/** Engines report the creation and removal of volumes, so the cluster only reports a change of node and new problems. */
 function volumeEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
   if (old.nodeId === next.nodeId) return troubleEvent(view, old, next)
   const recovery = next.recovery?.at === old.recovery?.at ? undefined : next.recovery

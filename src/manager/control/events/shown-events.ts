@@ -1,4 +1,4 @@
-// Filters events as lists are filtered.
+// Applies the caller's rights to events, with the same rules as for lists of objects.
 
 import type { StoreObject } from '../../../api/objects.ts'
 import { type Rights, sees } from '../../../api/rbac/rights.ts'
@@ -8,12 +8,12 @@ import { shownOrderText, withoutValues } from '../../rbac/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { ClusterEvent } from './events.ts'
 
-/** An event outlives its object, so it keeps the stack that the object had. */
+/** An event may be read after its object is removed, so the event records the object's stack. */
 export interface OwnedEvent extends ClusterEvent {
   readonly owner: Pick<StoreObject, 'kind' | 'id'> & { readonly stack: string | undefined }
 }
 
-/** the attributes that say more than the object's name and state */
+/** attributes with free text, which must be redacted */
 const TEXTS: ReadonlySet<string> = new Set(['error', 'issuer', 'choices', 'from'])
 
 export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreObject): OwnedEvent {
@@ -24,14 +24,14 @@ export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreOb
         ? object.spec.Labels
         : undefined
   const stack = object.kind === 'release' ? object.stack : labels?.[STACK_LABEL]
-  // The spread stands last, because V8 makes a new hidden class each time it adds a field to the copy of a leading spread.
+  // Keep the spread last: V8 creates a new hidden class each time a field is added after a leading spread.
   return { owner: { kind: object.kind, id: object.id, stack }, ...event }
 }
 
 /**
- * The event as a restricted caller reads it; undefined if its object is hidden. Apply the caller's filters afterwards, or they would
+ * The event as a restricted caller may see it; undefined if its object is hidden. Apply the caller's filters afterwards, or they would
  * match hidden values.
- * @param view the caller's
+ * @param view the caller's scoped view
  */
 export function shownEvent(view: StoreView, rights: Rights, { owner, ...event }: OwnedEvent): ClusterEvent | undefined {
   if (owner.kind !== 'node' && !sees(rights, owner.stack) && !view.get(owner.kind, owner.id)) return undefined

@@ -78,8 +78,8 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
 }
 
 /**
- * By node id: what is wrong with the address of a node at which no other node reaches it. Others then drop the node's packets too, because
- * they come from an unknown address.
+ * For each node that no other node can reach: what is wrong with the address that it announces, by node id. Other nodes then drop that
+ * node's packets too, because they come from an unknown address.
  */
 function addressCauses(checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
@@ -156,7 +156,7 @@ function problemOf(result: ProbeResult, { from, fromId, to, network, view, resul
     case 'mtu':
       return `${where} packets of ${mtu} bytes do not pass: the hosts' network carries less than their links say; ${mtuHint(view, [fromId, result.to], network)}`
     case 'unreachable': {
-      // This comes first, because a node that loses its address may count as down for a moment, which stops its tasks.
+      // Check the address first: a node that loses its address may briefly count as down, which also stops its tasks.
       if (cause) return `${where} nothing passes: ${cause}`
       const stopped = stoppedTaskAt(view, network.id, address)
       if (stopped) return `${where} nothing could be tested: ${stoppedHint(stopped, address)}`
@@ -167,7 +167,7 @@ function problemOf(result: ProbeResult, { from, fromId, to, network, view, resul
   }
 }
 
-/** A network cannot be changed, but one without an MTU of its own follows the smallest MTU of the nodes' links. */
+/** Advice for an MTU problem. A network's MTU option cannot be changed; without it, the network uses the smallest MTU of the nodes. */
 function mtuHint(view: StoreView, ends: readonly string[], network: Network): string {
   if (Number(network.spec.DriverConfiguration?.Options?.[MTU_OPTION]) > 0)
     return `create the network again with a smaller ${MTU_OPTION}, or without it`

@@ -1,4 +1,4 @@
-// `swarmctl route renew`: makes the certificate of a host due. The leader's loops then replace it.
+// `swarmctl route renew`: marks a host's certificate as due for renewal. The leader's loops then replace it.
 
 import { hostOf, orElse } from '../../../api/routes/route-values.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
@@ -11,7 +11,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { ControlContext } from '../context.ts'
 
 /**
- * Also ends the delay after a failure. Returns the host as routes spell it.
+ * Also ends the back-off after a failure. Returns the normalized host name.
  * @throws {CodedError} INVALID_ARGUMENT, NO_SUCH_OBJECT
  */
 export async function renewCertificate(
@@ -29,7 +29,7 @@ export async function renewCertificate(
     const plan = orderPlan(view.cluster()?.spec, routes, stored)
     const obstacle = plan && !plan.settings.dnsHook && proxyObstacle(view)
     if (obstacle) refuse(`nothing would answer the challenge for ${host}: ${obstacle}`)
-    // The cluster need not sign anew what serves only until ACME has answered.
+    // A certificate signed by the cluster is only a placeholder until ACME issues one, so it need not be renewed.
     const renewMs = plan && stored.issuer === '' ? stored.renewMs : 0
     return [
       { kind: 'update', object: { ...stored, renewMs, failure: undefined }, expectedVersion: stored.meta.version },

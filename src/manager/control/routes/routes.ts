@@ -33,7 +33,7 @@ export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[]
   })
 }
 
-/** `briefly`: without the words of proxies and of the DNS hook, which may quote anybody's routes or a login. */
+/** `briefly` leaves out the messages of proxies and of the DNS hook, which may quote other users' routes or credentials. */
 type Telling = 'in full' | 'briefly'
 
 function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly RouteJson[] {
@@ -51,7 +51,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
       const { service, route, steps, port, tls, problems } = entry
       const outcome = older && olderOutcome({ when: route.when, steps, tls })
       const secure = route.scheme === 'https' ? state : undefined
-      // `route ls` shows only the first problem.
+      // `route ls` shows only the first problem, so lost proxies come early for a route that restricts access.
       const isGuarded = steps.some(keepsOut)
       const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
       return {
@@ -118,7 +118,7 @@ function lostProxies(view: StoreView): readonly string[] {
   return [`down, but a proxy there may still serve old routes without newer guards: ${someOf(names.sort(), MAX_LINES)}`]
 }
 
-/** Where proxies know only the first steps, as the end of a sentence. */
+/** Says where proxies support only the older route steps, as the end of a sentence; undefined if all support every step. */
 function olderProxies(view: StoreView): string | undefined {
   if (!hasFeature(view.cluster(), 'routeSteps')) return 'until swarmd is upgraded on every manager'
   const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>

@@ -1,4 +1,4 @@
-// Warns of a setting that the engines of some nodes are too old for, and ignore.
+// Warns if a service uses a setting that older Docker Engines on some nodes ignore.
 
 import type { Node } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'

@@ -42,7 +42,7 @@ export async function runJob(context: ControlContext, input: string, user: strin
   return runs!.history.find((run) => run.requestId === requestId)!.number
 }
 
-/** Only scheduled jobs: other services may wait for an ordinary job, and would take its stop for its success. */
+/** Only a scheduled job can be stopped: services that wait for an ordinary job would mistake its stop for success. */
 export async function stopJob(context: ControlContext, input: string, user: string): Promise<void> {
   await changeJob(context, input, (job) =>
     withEndedRun(scheduled(job), { outcome: 'stopped', reason: `by ${user}` }, context.clock.wallMs()),
@@ -57,7 +57,7 @@ export async function pauseJob(context: ControlContext, input: string, user: str
   )
 }
 
-/** The due times of the pause are not caught up. */
+/** Runs that were due during the pause are not made up for. */
 export async function resumeJob(context: ControlContext, input: string): Promise<void> {
   await changeJob(context, input, (job) => {
     const { pausedBy, settledMs = 0 } = scheduled(job).schedule ?? {}

@@ -27,7 +27,7 @@ export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readon
 }
 
 /**
- * `docker stack deploy` does not send keys such as `shm_size`, so it removes all labels that `swarmctl stack deploy` has made of them.
+ * `docker stack deploy` does not send keys such as `shm_size`, so it removes the labels in which `swarmctl stack deploy` stored them.
  * Managers must not keep these labels: the request looks the same if the user has deleted `privileged` from the file.
  */
 function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
@@ -36,7 +36,7 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
     (label) => label.startsWith(CONTAINER_LABEL_PREFIX) && Labels[label] === undefined,
   )
   if (Labels[STACK_LABEL] === undefined) {
-    // A client that sends the whole spec again, as Terraform does, may not know the label either.
+    // A client that sends the whole spec again, such as Terraform, may also drop a label that it does not know.
     const powers = lost.filter((label) => powerfulLabel({ [label]: before?.Labels?.[label] ?? '' }))
     return powers.length === 0 ? [] : [`service ${Name} loses ${powers.join(', ')}, so its tasks are replaced`]
   }
@@ -68,7 +68,7 @@ function overlapWarning(spec: ServiceSpec): readonly string[] {
     )
 }
 
-/** A service that had one replica is more likely a database than a cache. */
+/** Warns only when a service is scaled up from one replica, because such a service is more likely a database than a cache. */
 function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
   if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
   return unguardedVolumes(spec)
@@ -80,7 +80,7 @@ function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): rea
     )
 }
 
-/** The volumes that the service writes to, and of which the user has not said how many writers they bear. */
+/** The volumes that the service writes to and that have no label for the allowed number of writers. */
 function unguardedVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly DataMount[] {
   const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
   const written = dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)

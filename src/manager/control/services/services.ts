@@ -78,7 +78,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
     const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
-    // For an admin, the new order counts as it does in Docker.
+    // For an admin, reordered mounts count as a change, as they do in Docker.
     const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
     requireSameMode(current, spec)
     if (spec.Name !== current.spec.Name) {
@@ -110,7 +110,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
 }
 
 export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
-  // A route may use the middleware of a hidden service.
+  // Check against the whole store, because a route may use the middleware of a service that the caller cannot see.
   const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => redactedText(view, text))
   return [
     ...new Set([

@@ -1,4 +1,4 @@
-// Decides whether a deployment makes a release. The plan and the deployment both ask here, so they cannot differ.
+// Decides whether a deployment creates a release. Both the plan and the deployment call this, so they always agree.
 
 import type { Release } from '../../../api/objects.ts'
 import type { DeployRequest, ReleaseAnswer } from '../../../api/releases/json.ts'
@@ -32,7 +32,7 @@ export function deployOutcome(
   return makesRelease || overtakes ? { outcome: 'new', steps } : { outcome: 'unchanged', steps: [] }
 }
 
-/** Whether the release runs, and will do what the request asks for. */
+/** Whether the release is still running and will produce what the request asks for. */
 function leadsTo(
   view: StoreView,
   release: Release,
@@ -50,7 +50,7 @@ function leadsTo(
   return specs.every(hasSpec) && (!Prune || revisions.size === specs.length)
 }
 
-/** Two pipelines that deploy different services of a stack do not overtake each other, because neither wants to undo the other's change. */
+/** Whether the running release must end before the next starts, so that deploying some services does not cancel changes to others. */
 function mustEndFirst(
   { state, asker, steps, isDetached, rollsBackOnFailure }: Release,
   next: readonly ReleaseStep[],

@@ -1,4 +1,4 @@
-// Refuses the `pre_start` steps of a release that could not run, or not on the service's data.
+// Refuses a release whose `pre_start` steps could not run, or could not use the service's data.
 
 import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'

@@ -1,4 +1,4 @@
-// Finds out before a release is stored what one of its steps would be refused for, so that a refused release changes nothing.
+// Validates all steps of a release before it is stored, so that a refused release changes nothing.
 
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release, Service } from '../../../api/objects.ts'
@@ -21,7 +21,7 @@ import { checkPreStart } from './pre-start-checks.ts'
 import { planStackDeployment } from './stack-plan.ts'
 
 /**
- * @param view what the asker sees
+ * @param view the requesting user's scoped view
  * @returns the specs in the form in which services store them
  * @throws {CodedError} with the name of the first service that is refused
  */
@@ -73,7 +73,7 @@ export function requireRestorable(view: StoreView, release: Release): void {
         `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
       )
     if (missing) throw refusal(`${missing} that was removed. Deploy its files again`)
-    // Within the stack, ports may change hands in any order.
+    // Services of the same stack may take over each other's ports in any order, so only other services conflict.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
       const holder = view.servicePublishing(Protocol, PublishedPort)
       if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
@@ -82,7 +82,7 @@ export function requireRestorable(view: StoreView, release: Release): void {
   }
 }
 
-/** Checks each step by itself, with the rules for the asker. @throws {CodedError} */
+/** Checks each step separately, with the rights of the requesting user. @throws {CodedError} */
 export function checkSteps(
   view: StoreView,
   asker: Asker,
@@ -118,7 +118,7 @@ export function checkTogether(view: StoreView, stack: string, specs: readonly Se
   })
 }
 
-/** With the words of Docker's client. */
+/** Runs `check` and prefixes its error with the service's name, in the wording of the docker CLI. */
 export function naming<T>(current: Service | undefined, name: string, check: () => T): T {
   try {
     return check()

@@ -90,7 +90,7 @@ function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseSte
   }
 }
 
-/** Revisions also differ by their registry logins. */
+/** Maps revisions with equal specs to one id. Such revisions exist because a different registry login also makes a new revision. */
 function specIds(view: StoreView, stack: string): (revisionId: string) => string {
   const byName = groupBy(view.revisionsOf(stack), ({ spec }) => spec.Name ?? '')
   return (id) => {
@@ -111,7 +111,7 @@ function serviceJson(view: StoreView, { spec }: Revision, SpecID: string | undef
   }
 }
 
-/** A network that was removed keeps its id. */
+/** Replaces network ids by names. A network that was removed keeps its id. */
 function withNetworkNames(view: StoreView, spec: ServiceSpec): ServiceSpec {
   const Networks = spec.TaskTemplate?.Networks?.map(({ Target = '', ...attachment }) => ({
     Target: view.get('network', Target)?.spec.Name ?? Target,

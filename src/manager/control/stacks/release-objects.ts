@@ -1,5 +1,5 @@
-// Stores a release together with its new networks, secrets and configs. Everything is first tried on a view of the store, so that a
-// refused deployment changes nothing. The objects then pass the caller's proposer, as his own requests would.
+// Stores a release together with its new networks, secrets and configs. A dry run on a view of the store comes first, so that a refused
+// deployment changes nothing. The objects are then written through the caller's proposer, like the caller's own requests.
 
 import { createHash } from 'node:crypto'
 import { httpStatus } from '../../../api/error-status.ts'
@@ -29,7 +29,7 @@ import { withoutPruned } from './stack-plan.ts'
 import { cleanUpNow, deployRelease, type StoredRelease } from './store-release.ts'
 
 export interface Deployment extends StoredRelease {
-  /** what an unchanged deployment has cleaned up; a new release does that when it is live */
+  /** the objects that an unchanged deployment has cleaned up; a new release cleans up only once it is live */
   readonly cleanUp?: readonly CleanedObject[]
 }
 
@@ -60,7 +60,7 @@ export async function deployWithObjects(
     if (!isRepeated) await performAll(context, writes)
     stored = await deployRelease(context, caller, stack, withIds(context.view, request))
   } catch (error) {
-    // Without a leader nothing can be removed, and the client's next attempt finds its objects.
+    // Without a leader, nothing can be removed. The client's next attempt reuses the created objects.
     if (error instanceof CodedError && httpStatus(error) !== 503) await removeCreated(context, writes)
     throw error
   }
@@ -97,14 +97,14 @@ function payloadWrite(kind: 'secret' | 'config', { Spec: spec, Version }: Releas
   if (Version === undefined) return { kind, name, verb: 'create', perform: (context) => create(context, spec) }
   const perform = async (context: ControlContext): Promise<void> => {
     const current = context.view.byName(kind, name)
-    // An earlier attempt of this request may have done it.
+    // An earlier attempt of this request may already have updated the labels.
     if (current && spec.Data === undefined && specsEqual(current.spec.Labels, spec.Labels)) return
     await updateLabels(context, kind, name, Version, spec)
   }
   return { kind, name, verb: 'update', perform }
 }
 
-/** @returns the answer, if another release must end first */
+/** A dry run of the deployment. @returns the answer `busy` if another release must end first */
 async function tryOut(
   context: ControlContext,
   caller: Caller,
@@ -146,12 +146,12 @@ async function performAll(context: ControlContext, writes: readonly ObjectWrite[
   }
 }
 
-/** The same in each attempt of a request, so that a repetition finds the objects that it has made. */
+/** The id is the same in each attempt of a request, so that a retry finds the objects that it has already created. */
 function idOf({ objectId }: ControlContext, { kind, name }: ObjectWrite): string {
   return createHash('sha256').update(`${objectId}/${kind}/${name}`).digest('hex').slice(0, objectId.length)
 }
 
-/** For a deployment that another request has come before. An object stays if that one uses it by now. */
+/** Removes the objects that this request created, after it lost a race with another request. Objects that are in use by now stay. */
 async function removeCreated(context: ControlContext, writes: readonly ObjectWrite[]): Promise<void> {
   for (const write of writes.toReversed()) {
     const id = idOf(context, write)
@@ -164,7 +164,7 @@ async function removeCreated(context: ControlContext, writes: readonly ObjectWri
   }
 }
 
-/** The client cannot know the ids of the secrets and configs that come with its release. */
+/** Fills in the ids of the secrets and configs that are created with the release, which the client cannot know. */
 function withIds(view: StoreView, request: DeployRequest): DeployRequest {
   const sent = new Set([
     ...(request.Secrets ?? []).map(({ Spec }) => `secret/${Spec.Name}`),

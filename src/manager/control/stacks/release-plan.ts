@@ -1,4 +1,4 @@
-// Adds to the plan of a stack what its release will do beyond changing specs, and takes out the removals that would prevent a rollback.
+// Extends a stack's plan with what the release does besides changing specs, and drops removals that would prevent a rollback.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
@@ -25,7 +25,7 @@ import { deployOutcome } from './deploy-outcome.ts'
 import { checkPreStart } from './pre-start-checks.ts'
 import { naming } from './release-checks.ts'
 
-/** @param view what the caller sees, as it is stored */
+/** @param view the objects that the caller may see, not redacted */
 export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack, plan: StackPlan): StackPlan {
   const { Stack: stack, Actions } = plan
   const services = releasedServices(view, stack)
@@ -70,7 +70,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
   }
 }
 
-/** As in removal-order.ts: services are removed after the others have their specs, or just before the one that needs it. */
+/** As in removal-order.ts: a service is removed after the others are updated, or just before a service that it would block. */
 function inRemovalOrder(
   view: StoreView,
   actions: readonly PlannedAction[],
@@ -98,7 +98,7 @@ function stepText({ image, command = [] }: PreStartStep): string {
   return [...(image === undefined ? [] : [repositoryOfImage(image)]), ...command].join(' ')
 }
 
-/** Networks, secrets and configs stay while a release needs them that is still kept after this deployment. */
+/** Drops the removal of networks, secrets and configs that a release needs, if that release is still kept after this deployment. */
 function withoutNeeded(
   view: StoreView,
   stack: string,
@@ -114,7 +114,7 @@ function withoutNeeded(
   const kept = wholeView(view)
     .list('release')
     .filter((release) => !expiring.has(release))
-  // What runs now becomes a release before it is replaced.
+  // The running specs are recorded as a release before they are replaced, so their objects are needed too.
   const running = view.servicesOfStack(stack).map(({ spec }) => spec)
   const needed = objectsOf(view, [...specsOfReleases(view, kept), ...running])
   return actions.filter((action) => !isCleanUp(action) || !needed.has(action.ID ?? ''))

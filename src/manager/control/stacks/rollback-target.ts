@@ -31,7 +31,7 @@ export function undoesOnlyScale(view: StoreView, history: readonly Release[], re
   return [...revisionsIn(view, release)].some(([name, { spec }]) => !specsEqual(spec.Mode, scaled.get(name)?.spec.Mode))
 }
 
-/** The newest good release before this one that differs from it by more than a scale. */
+/** The newest good release before this one that differs from it by more than the number of replicas. */
 export function earlierVersion(view: StoreView, history: readonly Release[], release: Release): Release | undefined {
   return history.findLast(
     (one) => one.state === 'live' && one.number < release.number && !hasSameVersions(view, one, release),
@@ -40,10 +40,10 @@ export function earlierVersion(view: StoreView, history: readonly Release[], rel
 
 function defaultTarget(view: StoreView, history: readonly Release[]): Release | undefined {
   const newest = history.at(-1)
-  // Otherwise it would redo the scale, and so on for ever.
+  // Skip releases that differ only in scale, or repeated rollbacks would undo and redo the scaling forever.
   if (newest && undoesOnlyScale(view, history, newest)) return earlierVersion(view, history, newest)
   const good = history.filter(({ state }) => state === 'live')
-  // After a failure, the way back leads to the last good release, even if its services have already returned to it.
+  // After a failure, the target is the last good release, even if the services have already returned to it.
   return newest?.state === 'live' ? good.findLast((one) => one !== newest && !isInPlace(view, one)) : good.at(-1)
 }
 

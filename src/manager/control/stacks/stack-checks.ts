@@ -17,7 +17,7 @@ import { validateServiceRequest, validateServiceSpec } from '../../specs/service
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
 
-/** Comes before the plan, whose work grows with these sizes. @throws {CodedError} INVALID_ARGUMENT */
+/** Call this before planning, whose cost grows with these sizes. @throws {CodedError} INVALID_ARGUMENT */
 export function checkStackSize(view: StoreView, { Networks, Secrets, Configs, Services }: WantedStack): void {
   for (const [kind, { length }] of Object.entries({
     networks: Networks,
@@ -82,7 +82,7 @@ function naming(kind: string, name: string | undefined, check: () => void): void
   }
 }
 
-/** The ports that specs name, as the steps of a deployment change them. */
+/** Tracks which service publishes which port while the steps of a deployment are checked in order. */
 class PublishedPorts {
   readonly #holders = { ingress: new Map<string, Set<string>>(), host: new Map<string, Set<string>>() }
   readonly #view: StoreView

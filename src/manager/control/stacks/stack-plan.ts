@@ -82,7 +82,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   })
   checkInWhole(view, (all) => {
     requireFreeRoutes(all, wanted, plan.Actions)
-    // An import also changes the cluster itself, such as its ingress network, between its plan and these steps.
+    // Skip this for an import: it changes the cluster, for example the ingress network, between the plan and these steps.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
   })
   const Warnings = labelMistakes(wanted)
@@ -104,7 +104,7 @@ export function withoutPruned(
   return withoutClaimsOf(view, Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : [])
 }
 
-/** Stored labels count too, because the files still have the mistake. */
+/** Also warns about labels that are already stored, because the Compose files still contain the mistake. */
 function labelMistakes({ Networks, Secrets, Configs, Services }: WantedStack): readonly string[] {
   const of = (kind: 'network' | 'secret' | 'config', objects: readonly Annotations[]): readonly string[] =>
     objects.flatMap(({ Name, Labels }) => labelWarnings(kind, Labels).map((text) => `${kind} ${Name}: ${text}`))
@@ -158,7 +158,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   requireServiceLabelLevels(view, spec, current?.spec)
 }
 
-/** Refuses a deployment that would stop halfway at a taken route. Like the client, it removes services first and then goes in order. */
+/** Refuses a deployment that would fail halfway on a route that is in use. Checks in the client's order: removals first. */
 function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readonly PlannedAction[]): void {
   const read = routeReader(view)
   const specs = new Map(wanted.Services.map(({ Spec }) => [Spec.Name, Spec]))

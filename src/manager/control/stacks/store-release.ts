@@ -130,7 +130,7 @@ export async function rollBackRelease(
   return { ...stored, warnings: new Map() }
 }
 
-/** A release that runs changes nothing from then on. */
+/** Removes the stack's releases. This also stops a running release from making further changes. */
 export async function removeHistory(context: ControlContext, stack: string): Promise<void> {
   await proposeCurrent(context, (view) => {
     const history = view.releasesOf(stack)
@@ -156,7 +156,7 @@ async function store(
     const moment = { nowMs: clock.wallMs(), random }
     const history = view.releasesOf(stack)
     if (isOfRemovedStack(view, history)) return history.map(removalOf)
-    // What runs now must be in the history, or a failed release could not return to it.
+    // Record changes made outside releases first, or a failed release could not roll back to what is running now.
     const changes = outsideChanges(view, stack)
     if (changes)
       return nextTransaction(
@@ -190,7 +190,7 @@ function optionsOf({
   return { message: Message, rollsBackOnFailure: RollbackOnFailure, isDetached: Detach, timeoutMs: TimeoutMs }
 }
 
-/** A new login is no release, because many registries' tokens change with every deployment. */
+/** Updates registry logins without creating a release, because many registries' tokens change with every deployment. */
 async function renewLogins(context: ControlContext, stack: string, contents: readonly Content[]): Promise<void> {
   const { clock, rights = ADMIN } = context
   const waiting = new Set(
@@ -219,7 +219,7 @@ async function renewLogins(context: ControlContext, stack: string, contents: rea
   await Promise.all(contents.map(renew))
 }
 
-/** For a deployment that makes no release. */
+/** Removes unused objects at once, for a deployment that creates no release. */
 export async function cleanUpNow(
   context: ControlContext,
   caller: Caller,

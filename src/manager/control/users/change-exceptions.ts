@@ -1,4 +1,4 @@
-// `swarmctl stack allow` and `disallow`. Neither touches a service: the rules evaluate only what a deployer does next.
+// `swarmctl stack allow` and `disallow`. Neither changes a service: the rules apply only to a deployer's later requests.
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Stack } from '../../../api/objects.ts'
@@ -35,7 +35,7 @@ export async function allow(context: ControlContext, stack: string, given: Excep
   return { ...stackJson(stack, scopeOf(view, stack).exceptions), Warnings }
 }
 
-/** Warns of each service that still uses what is taken back. @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT */
+/** Warns about each service that still uses a revoked exception. @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT */
 export async function disallow(
   context: ControlContext,
   stack: string,
@@ -45,7 +45,7 @@ export async function disallow(
   const before = scopeOf(context.view, stack)
   await proposeCurrent(context, (view) => {
     const { exceptions } = scopeOf(view, stack)
-    // A slip that did nothing in silence would leave the stack its right.
+    // Refuse unknown exceptions: if a typo were silently ignored, the stack would keep its permission.
     for (const kind of EXCEPTION_KINDS) {
       const unknown = removed[kind].find((one) => !exceptions[kind].includes(one))
       if (unknown === undefined) continue
@@ -110,7 +110,7 @@ function remainingUses(before: Scope, after: Scope): readonly string[] {
   })
 }
 
-// What looks like a slip in `stack allow`. None of it is refused, because an admin may prepare a stack or a move.
+// Warnings about likely mistakes in `stack allow`. They are not errors, because an admin may be preparing a stack or a move.
 
 function exceptionWarnings(view: StoreView, stack: string, added: Exceptions): readonly string[] {
   const isKnown =
@@ -128,7 +128,7 @@ function exceptionWarnings(view: StoreView, stack: string, added: Exceptions): r
   return [...(isKnown ? [] : [`stack ${stack} has no service and no user yet`]), ...missing, ...new Set(shared)]
 }
 
-/** Who has ports and hosts outside the stack. */
+/** The other stacks and services that use, or may use, ports and hosts. */
 function holders(view: StoreView, stack: string): readonly (Pick<Exceptions, 'ports' | 'hosts'> & { who: string })[] {
   const stacks = view.list('stack').filter(({ name }) => name !== stack)
   const services = view.list('service').filter(({ spec }) => stackIn(spec) !== stack)

@@ -80,7 +80,7 @@ export async function grantAccess(
 }
 
 /**
- * The user stays with his rights, so that a later export does not make an admin of him.
+ * The user and their rights stay, because issuing a certificate to an unknown name would later create an admin.
  * @throws {CodedError} NO_SUCH_OBJECT
  */
 export async function revokeAccess(context: ControlContext, name: string): Promise<void> {
@@ -122,7 +122,7 @@ export function managerApiAddresses(view: StoreView): readonly string[] {
     .sort()
 }
 
-/** @param ownEnd when the caller's own certificate ends */
+/** @param ownEnd when the caller's own certificate expires */
 function lifeOf(
   cluster: Cluster,
   expiryNs: number,

@@ -38,7 +38,7 @@ export async function createUser(context: ControlContext, spec: UserSpecJson): P
   })
 }
 
-/** Replaces the user's rights. His certificate stays. */
+/** Replaces the user's rights. The certificate stays valid. */
 export async function updateUser(
   context: ControlContext,
   caller: Caller,
@@ -106,7 +106,7 @@ export function userJson(view: StoreView, { name, rights, certificate, meta }: K
     Version: { Index: meta.version },
     CreatedAt: meta.createdAt,
     UpdatedAt: meta.updatedAt,
-    // An admin has all stacks by his role. With `AllStacks`, a client that changes only the role would grant them unasked.
+    // An admin's role implies all stacks. If `AllStacks` were true, a client that changes only the role would grant them by accident.
     Spec: { Name: name, ...rightsJson(rights), ...(rights.role === 'admin' && { AllStacks: false }) },
     ...(certificate && {
       Certificate: {

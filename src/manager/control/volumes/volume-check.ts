@@ -1,4 +1,4 @@
-// `swarmctl volume check`: what nodes and volumes lack, and what the next copies will cost.
+// `swarmctl volume check`: reports problems of nodes and volumes, and how long the next copies will pause their containers.
 
 import type { Volume } from '../../../api/objects.ts'
 import type { Inventory } from '../../../api/volumes/commands.ts'
@@ -9,7 +9,7 @@ import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/volume-users.ts'
 import { isRedundant, type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
-/** rsync reads a changed file on both nodes and writes it again; for blocks, the sender only reads it. See docs/reference/performance.md. */
+/** Copy speed during a pause (docs/reference/performance.md). rsync reads a changed file on both nodes; a block copy only on one. */
 const PAUSE_BYTES_PER_MS = { rsync: 125_000, blocks: 1_000_000 }
 
 export async function checkVolumes(context: MaintenanceContext): Promise<VolumeCheckJson> {
@@ -31,7 +31,7 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
   const ofVolumes = volumes.flatMap((volume) =>
     volumeProblems(view, volume, clock.wallMs()).map((text) => `volume ${volumeReference(view, volume)}: ${text}`),
   )
-  // Any node may get the next copy.
+  // Any node may receive the next copy, so assume rsync's speed if one node cannot compare blocks.
   const hasOldNode = [...answers.values()].some((answer) => typeof answer === 'object' && !answer.comparesBlocks)
   const bytesPerMs = PAUSE_BYTES_PER_MS[hasOldNode ? 'rsync' : 'blocks']
   const Pauses = volumes.flatMap((volume) => {

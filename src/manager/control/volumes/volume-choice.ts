@@ -1,5 +1,5 @@
-// `swarmctl volume use`: a user says which data is the valid one. The node writes that beside the data, so that the choice outlasts a restore.
-// The claims then follow as they do after any survey (volumes/line-step.ts).
+// `swarmctl volume use`: a user chooses which version of a volume's data is valid. The node records the choice next to the data, so that it
+// survives a restore of the cluster. The claims are then updated as after any survey (volumes/line-step.ts).
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -24,12 +24,12 @@ interface Choice {
   readonly losers: readonly Volume[]
 }
 
-/** Makes the volume's data the valid one of its name, together with the other volumes of its slot. Nothing is deleted. */
+/** Makes this volume, and the other volumes of its slot, the valid data for their names. Nothing is deleted. */
 export async function useVolume(context: MaintenanceContext, input: string): Promise<VolumeUseJson> {
   const { view, commands, surveyor, clock, signal } = context
   requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
   const [meant] = matchingVolumes(view, input)
-  // A choice replaces the other data only as far as the cluster knows it.
+  // Survey all nodes first, because a choice supersedes only the data that the cluster knows about.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)
   const later = meant && view.get('volume', meant.id)
   if (
@@ -70,7 +70,7 @@ function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choic
   const counterparts = partners.flatMap((partner) => {
     const found = counterpartOf(view, partner, volume)
     if (found) return choiceOf(view, found)
-    // No other choice would have this volume either. The task then waits for it, and says how to go on.
+    // The partner volume is missing whichever data is chosen, so do not refuse. The task then waits and shows how to proceed.
     if (partner.presence === 'missing' || !view.get('node', partner.nodeId)) return []
     throw refused(
       view,
@@ -81,7 +81,7 @@ function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choic
   return [first, ...counterparts]
 }
 
-/** The data of the partner's line that lies beside the chosen volume. */
+/** The volume on the chosen volume's node that holds the data of `partner`, another volume of the same slot. */
 function counterpartOf(view: StoreView, partner: Volume, chosen: Volume): Volume | undefined {
   const { Name } = partner.spec
   const here = view.volumeAt(chosen.nodeId, Name)
@@ -129,7 +129,7 @@ function losersTo(view: StoreView, volume: Volume, name: string): readonly Volum
   )
 }
 
-/** Empty if there is none. */
+/** Why the volume cannot be chosen; empty if it can. */
 function obstacleTo(view: StoreView, volume: Volume, name: string, losers: readonly Volume[]): string {
   const { nodeId, storage, presence, isReplaced, spec, awaits } = volume
   const node = nodeName(view, nodeId)

@@ -1,4 +1,4 @@
-// An import tells the cluster on which node the data of a slot lies, before the slot has a task and perhaps before the node has joined.
+// Lets an import record which node has a slot's data, before the slot has a task and possibly before the node has joined.
 
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
@@ -16,14 +16,14 @@ const MAX_PATH_LENGTH = 1_024
 const HOSTNAME = /^[^\s/]{1,255}$/
 const SERVICE_NAME = /^[\w.-]{1,63}$/
 
-/** A slot that has a claim on this name already keeps it. @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT */
+/** If a slot already has a claim on this name, that claim stays. @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT */
 export async function claimVolume(
   context: ControlContext,
   { Name = '', Node = '', Slots = [] }: VolumeClaimJson,
 ): Promise<void> {
   const cluster = context.view.cluster()
   requireLevel(cluster, LEVELS.lineages, 'a claim', 'FEATURE_LEVEL')
-  // The scheduler would ignore the claim, and the importer would believe that the data is safe.
+  // Without that label, the scheduler would ignore the claim, while the importer would believe that the data is safe.
   if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
     throw new CodedError('FEATURE_LEVEL', `claims need the label ${VOLUMES_LABEL}=stay on an upgraded cluster`)
   const isPath = Name.startsWith('/') && Name.length <= MAX_PATH_LENGTH

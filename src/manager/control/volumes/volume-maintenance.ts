@@ -1,5 +1,5 @@
 // Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume rm` and `prune`. Data is deleted
-// only if a node has just shown that it has every write of it, or if the user has named it.
+// only if the user has named it, or if a node has just reported other data that contains all its writes.
 
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
@@ -33,7 +33,7 @@ import {
 import type { ControlContext } from '../context.ts'
 import { findVolume, stateOf } from './volumes.ts'
 
-/** What a leader runs for volumes. */
+/** The components for volumes that run on the leader. */
 export interface VolumeLoops {
   readonly commands: NodeCommands
   readonly links: Links
@@ -75,7 +75,7 @@ export async function surveyAll(
   return answers
 }
 
-/** Whether another volume, on a node that has just answered, has every write of this one. */
+/** Whether another volume, on a node that has just answered, contains all writes of this one. */
 export function isRedundant(volume: Volume, answers: Answers): boolean {
   const answer = answers.get(volume.nodeId)
   const own = typeof answer === 'object' ? answer.volumes.find(({ name }) => name === volume.spec.Name) : undefined
@@ -90,8 +90,8 @@ export function isRedundant(volume: Volume, answers: Answers): boolean {
 }
 
 /**
- * Whether other data may be deleted because this volume has its writes. A kept copy does not count: the original is the better one to keep,
- * and an older swarmd raises the copy's state as if it were the original's.
+ * Whether this volume may justify deleting other data whose writes it contains. A kept copy may not: the original is the better one to
+ * keep, and an older swarmd advances the copy's state number as if the copy were the original.
  */
 function canVouch({ isEmpty, name, labels }: FoundVolume): boolean {
   return !isEmpty && !(KEPT_LABEL in labels && name.endsWith(KEPT_COPY_SUFFIX))
@@ -137,7 +137,7 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
 }
 
-/** A machine that has joined again has its volume under two nodes for a while. Below the level of lineages, only the stamp shows that. */
+/** After a machine rejoins, its volume is briefly recorded under two nodes. Without lineages, only the equal stamps show this. */
 function hasClaimedTwin(view: StoreView, { id, spec, stamp }: Volume): boolean {
   return (
     stamp !== '' &&
@@ -145,7 +145,7 @@ function hasClaimedTwin(view: StoreView, { id, spec, stamp }: Volume): boolean {
   )
 }
 
-/** After a restore, a slot gets its claim only once all nodes have reported. */
+/** Whether an unassigned task may need the volume: after a restore, a slot gets its claim only once all nodes have reported. */
 function isAwaited(view: StoreView, volume: Volume): boolean {
   const mounts = (task: Task): boolean => dataMounts(task).some(({ name }) => name === volume.spec.Name)
   return view
@@ -172,7 +172,7 @@ export function forgetVolume(context: MaintenanceContext, volume: Volume): Promi
         throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
       return current && [removed(current)]
     })
-    // Other data of the line may have copies under the same id.
+    // Other data of the same line may have copies under the same id, so drop only the copies that this lineage covers.
     const known = lineageOf(volume)
     const coveredBy = known && { ...known, state: Number.MAX_SAFE_INTEGER }
     await Promise.allSettled(
@@ -183,7 +183,7 @@ export function forgetVolume(context: MaintenanceContext, volume: Volume): Promi
   })
 }
 
-/** Deletes the kept volumes whose writes another volume has, and the copies that nobody needs. */
+/** Deletes kept volumes whose writes are all contained in another volume, and copies that are no longer needed. */
 export async function pruneVolumes(context: MaintenanceContext): Promise<VolumePruneJson> {
   const { view } = context
   const [Deleted, Errors, Spared]: [string[], string[], string[]] = [[], [], []]
@@ -199,7 +199,7 @@ export async function pruneVolumes(context: MaintenanceContext): Promise<VolumeP
     const isOpen = contestedVolumes(view, volume.spec.Labels[KEPT_LABEL]!).length > 0
     if (isOpen || typeof answer !== 'object' || !isRedundant(volume, answers)) Spared.push(reference)
     else {
-      // Two kept volumes with the same writes must not vouch for each other.
+      // Forget this volume first, or two kept volumes with the same writes would each justify deleting the other.
       answers.set(volume.nodeId, { ...answer, volumes: answer.volumes.filter(({ name }) => name !== volume.spec.Name) })
       await attempt(reference, deleteVolume(context, volume, true))
     }
@@ -217,7 +217,7 @@ export async function pruneVolumes(context: MaintenanceContext): Promise<VolumeP
   return { Deleted, Errors, Spared }
 }
 
-/** undefined if the copies stay. */
+/** Describes the copies if they can be deleted; undefined if they must stay. */
 function needlessCopies(
   { view, keeper }: MaintenanceContext,
   nodeId: string,

@@ -125,7 +125,7 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
     const group = groupOf(view, findVolume(view, id))
     const [{ move }] = group
     if (!move) return undefined
-    // A stopped recovery gives up its copy, because the target may have turned it into a volume already.
+    // Stopping a recovery discards its copy, because the target may already have turned the copy into a volume.
     const hasOtherCopy = wholeCopies(group).some(({ generation }) => generation !== move.copy?.generation)
     if (isFromCopy(move) && !hasOtherCopy && group.some((volume) => isLost(view, volume)))
       throw refused(
@@ -133,7 +133,7 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
         group,
         'its last copy would be lost. Wait until the recovery has ended, then move the volume',
       )
-    // A drain, a rebalancing or a recovery has not reached its aim, but a user has only changed their mind.
+    // Stopping a drain, rebalancing or recovery is reported as a problem. Stopping a move that a user started is not.
     const reason = move.cause === 'user' ? undefined : 'a user has stopped it'
     return abandonMove(view, group, move, reason, context.clock.wallMs())
   })
@@ -212,7 +212,7 @@ export function volumeRenderer(
       }),
       ...(WrittenAt && { WrittenAt }),
       ...(rivals && { DivergedFrom: rivals }),
-      // `volume move` takes a problem beside a move for its failure.
+      // Hide the old problem during a retry: `volume move` would take it for a failure of the current move.
       ...(problem &&
         !isRetry(volume) && {
           Problem: {
@@ -233,7 +233,7 @@ function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: st
   return { Warning: `${tunnel} does not work, so clients may not reach the volume's tasks there` }
 }
 
-/** The claims of a renamed service stay, in case it gets its old name back. */
+/** Hides claims of services that no longer exist, unless there are no others. They stay stored in case the service name returns. */
 function shownSlots(view: StoreView, { slots }: Volume): Volume['slots'] {
   const live = slots.filter(({ service }) => view.byName('service', service))
   return live.length > 0 ? live : slots

@@ -186,7 +186,7 @@ function few<T>(all: readonly T[], line: (one: T) => string): readonly string[] 
   return all.length > MAX_LINES ? [...lines, `and ${all.length - MAX_LINES} more`] : lines
 }
 
-// Says why a task that has started gets no traffic, or gets it although it may not serve.
+// Says why a started task gets no traffic, or why it gets traffic although it may be unable to serve it.
 
 export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly string[] {
   return tasks.filter(isLive).flatMap((task) => {
@@ -207,7 +207,7 @@ function trafficText({ status, awaitedPorts = [] }: Task): string {
 // What `swarmctl why` adds for a job: its schedule, its last run and its next one.
 
 export interface JobAccount {
-  /** replaces the count of tasks between two runs */
+  /** shown instead of the task count between two runs */
   readonly now?: string | undefined
   readonly because: readonly string[]
   readonly waits: readonly WhyWaitJson[]

@@ -49,7 +49,7 @@ const JOB_VERBS: ReadonlyMap<string, string> = new Map([
   ['resume', 'resumed'],
 ])
 
-/** Whoever sees the subject sees these events, so they hold no address and nothing about other objects. */
+/** Everyone who can see the subject sees these events, so they contain no client address and nothing about other objects. */
 function changeEvents(view: StoreView, subject: WhySubject, limit: number): readonly WhyEventJson[] {
   const [kind, id] = subject.kind === 'task' ? ['service', subject.serviceId] : [subject.kind, subject.id]
   const mention = `{"Kind":"${kind}","ID":"${id}"`
