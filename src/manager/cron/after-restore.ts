@@ -1,4 +1,4 @@
-// A restored or forced cluster may know less than the lost managers did. So it starts no task that they may have run already.
+// A restored or forced cluster may not know about the latest runs of jobs. So it starts no task that may have run already.
 
 import type { Change, StoreView } from '../store/types.ts'
 import { withoutWaiting, withState } from './settle-due-times.ts'

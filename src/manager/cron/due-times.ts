@@ -1,5 +1,5 @@
-// When a schedule is due. croner finds the next match on a calendar without zones, and this file applies the zone by cronie's rule: a fixed
-// time of day runs once when clocks change, and a schedule whose minute or hour begins with `*` follows the clock.
+// Computes when a schedule is due. croner finds the next match without time zones, and this file applies the zone as cronie does: when
+// clocks change, a fixed time of day runs exactly once, while a schedule whose minute or hour begins with `*` follows the clock.
 
 import { Cron } from 'croner'
 import type { Expression } from '../../api/cron/expression.ts'
@@ -11,12 +11,12 @@ export interface Timing {
   readonly zone: string
 }
 
-/** The rarest day, a fifth Monday in February, returns after 40 years at most. */
+/** How far ahead to search. The rarest date, a fifth Monday in February, recurs within 40 years. */
 const HORIZON_MS = 41 * 366 * 86_400_000
 const LONGEST_CHANGE_MS = 3 * 3_600_000
 /** 2026-01-01, so that a check gives the same answer on every day */
 const CHECKED_FROM_MS = 1_767_225_600_000
-/** the positions of the day and of the weekday */
+/** indexes of the fields for day of month and day of week */
 const DAY_FIELDS: readonly number[] = [3, 5]
 const MAX_CACHED = 10_000
 
@@ -61,7 +61,7 @@ export function nextDueMs({ expression, zone }: Timing, afterMs: number): number
   return undefined
 }
 
-/** The last due time after `afterMs`, up to `untilMs`. It takes few steps, however many lie between. */
+/** The last due time after `afterMs`, up to `untilMs`. Uses bisection, so it is fast even with many due times in between. */
 export function lastDueMs(timing: Timing, afterMs: number, untilMs: number): number | undefined {
   const dueAfter = (fromMs: number): number | undefined => {
     const dueMs = nextDueMs(timing, fromMs)
@@ -92,7 +92,7 @@ function isRepeated(zone: string, atMs: number): boolean {
   return setBackMs > 0 && offsetMs(zone, atMs - setBackMs) === earlierMs
 }
 
-/** If both day and weekday are given, either counts. croner takes a star with a step of 1 as given; cronie and swarm-cronjob do not. */
+/** Simplifies a star with step 1 to `*`. Otherwise croner, unlike cronie and swarm-cronjob, treats the day field as restricted. */
 function plainStar(field: string): string {
   return field.split(',').some((part) => /^[*?](\/0*1)?$/.test(part)) ? '*' : field
 }

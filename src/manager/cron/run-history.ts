@@ -10,7 +10,7 @@ export type RunEnd = Pick<JobRun, 'exitCode' | 'reason'> & { readonly outcome: R
 
 const NO_RUNS: JobRuns = { history: [], totals: {} }
 
-/** The record and the new iteration are one change, so no leader sees one without the other. */
+/** The run's record and the new iteration are stored in one change, so a new leader never sees one without the other. */
 export function withStartedRun(
   service: Service,
   cause: Pick<JobRun, 'dueMs' | 'user' | 'requestId'>,
@@ -34,7 +34,7 @@ export function withEndedRun(service: Service, end: RunEnd, nowMs: number): Serv
   }
 }
 
-/** Records due times that get no run. A row of them shares one entry, so that they do not push the runs out of the history. */
+/** Records due times at which no run starts. Consecutive ones share an entry, so that they do not push runs out of the history. */
 export function withoutRun(
   service: Service,
   entry: { readonly outcome: 'missed' | 'skipped'; readonly dueMs: number; readonly reason: string },

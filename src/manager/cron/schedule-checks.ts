@@ -13,7 +13,7 @@ import { isScheduled, readsCronjobLabels, scheduleOf } from './schedule-of.ts'
 const { label: LABEL } = SCHEDULE.expression
 
 /**
- * @param before a label that it has already passes, because an older version may have stored it
+ * @param before the previous spec. An unchanged label is not checked, because an older version may have stored it.
  * @throws {CodedError} INVALID_ARGUMENT
  */
 export function checkSchedule(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): void {

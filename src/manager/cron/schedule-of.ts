@@ -1,4 +1,4 @@
-// Which schedule a service has: by our labels or, if the cluster says so, by those of swarm-cronjob.
+// Reads a service's schedule from swarmctl's labels or, if a cluster setting enables it, from swarm-cronjob's labels.
 
 import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
 import { hasFeature } from '../../api/feature-levels.ts'

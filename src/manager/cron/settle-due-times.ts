@@ -1,4 +1,4 @@
-// Gives each due time that has passed its outcome: it runs, waits for the previous run, or is recorded as missed or skipped. Pure.
+// Decides what happens for each due time that has passed: it runs, waits for the previous run, or is recorded as missed or skipped.
 
 import type { ScheduleState } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
@@ -9,15 +9,15 @@ import type { Schedule } from './schedule-of.ts'
 
 export interface Moment {
   readonly nowMs: number
-  /** a task of an earlier run may still work */
+  /** a task of an earlier run may still be running */
   readonly isBusy: boolean
 }
 
-/** A later start is a catch-up. An election takes much less. */
+/** A run that starts more than this after its due time counts as a catch-up. An election takes much less time. */
 const PUNCTUAL_MS = 60_000
-/** As in cronie, a clock that is further behind the settled due times has been corrected, and is believed. */
+/** If the clock is this far behind the last handled due time, assume that it was corrected and follow it, as cronie does. */
 const CORRECTION_MS = 3 * 3_600_000
-/** Counting takes a step for each due time. */
+/** Limit for counting missed due times, because counting iterates over them. */
 const MAX_COUNTED = 1_000
 
 /** @returns `service` itself if nothing changes */
@@ -59,11 +59,11 @@ function withPassedTimes(service: Service, schedule: Schedule, { nowMs, isBusy }
     isMissed ? dueMs : dueMs - 1,
     'the cluster had no working leader',
   )
-  // After a corrected clock, a due time comes a second time.
+  // After the clock was set back, the same due time can occur twice.
   const hasRun = service.runs?.history.some((run) => run.dueMs === dueMs && run.iteration !== undefined)
   if (isMissed || hasRun || service.schedule?.waitingMs === dueMs) return accounted
   const reason = 'the previous run had not ended'
-  // A catch-up waits instead: the previous run may have ended during the outage, and its node has yet to say so.
+  // A catch-up run waits instead of being skipped: the previous run may have ended during the outage without being reported yet.
   if (schedule.overlap === 'forbid' && !isLate && (isBusy || openRun(service)))
     return withoutRun(withoutWaiting(accounted, reason), { outcome: 'skipped', dueMs, reason })
   return withState(withoutWaiting(accounted, reason), { waitingMs: dueMs })
