@@ -1,11 +1,11 @@
-// Failures in `swarmctl why`. The view has already taken a health check's output from callers who may not read it.
+// Failures in `swarmctl why`. The view has already removed health check output for callers who may not read it.
 
 import type { Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import type { WhyJson } from '../../api/why.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
-/** The task's error, led by its cause; empty if it has neither. */
+/** The task's error, prefixed with its cause; empty if it has neither. */
 export function errorOf({ status }: Task): string {
   return withCause(status.error, status.cause, 'with-output')
 }

@@ -1,4 +1,4 @@
-// Says who holds the room that a task waits for: reserved processors, memory and generic resources, and host-mode ports.
+// Says which services hold the resources that a task waits for: reserved CPUs, memory, generic resources and host-mode ports.
 
 import { bytesText } from '../../api/disk-pressure.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
@@ -27,8 +27,8 @@ interface Lack {
 }
 
 /**
- * A sentence for each of the first nodes that would take the task if they were empty. Services that the view hides have neither a
- * name nor a number nor an amount.
+ * Returns a sentence for each of the first nodes that would take the task if they were empty. For services that the view hides, it reveals
+ * no name, count or amount.
  */
 export function roomHolders(view: StoreView, waiting: Task): readonly string[] {
   const [whole, task] = [wholeView(view), storedObject(view, waiting)]
