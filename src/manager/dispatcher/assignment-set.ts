@@ -29,7 +29,7 @@ interface DependencyKey {
 interface Dependency {
   readonly key: DependencyKey
   users: number
-  /** of the version that the node has; 0 if it has none */
+  /** digest of the version that the node has; 0 if it has none */
   digest: number
 }
 
@@ -70,9 +70,8 @@ function dependencies(view: StoreView, task: Task, featureLevel: number): readon
 }
 
 /**
- * With a secret driver, each task has its own secret, which it needs until its container is created. Older workers do
- * not know such secrets and would wait for them for ever. So they get the plain secret, and refuse the task with a
- * reason.
+ * With a secret driver, each task has its own secret, which it needs until its container is created. Older workers do not know such secrets
+ * and would wait for them forever. So they get the plain secret, and refuse the task with a reason.
  */
 function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: number): readonly DependencyKey[] {
   const isDrivers = view.get('secret', secretId)?.spec.Driver !== undefined
@@ -95,8 +94,8 @@ function withoutAddressed(task: Task, featureLevel: number): Task {
 }
 
 /**
- * The scheduler keeps a task from a worker that is too old for it, but the worker may have been downgraded since. Such a task gets a mount
- * that no engine can make, and whose path tells the user why the task is rejected.
+ * The scheduler assigns no task to a worker that is too old for it, but the worker may have been downgraded since. Such a task gets an
+ * impossible bind mount, so that the engine rejects it. The mount's path tells the user why.
  */
 function refusingIfTooOld(task: Task, featureLevel: number): Task {
   const need = workerNeed(task)
@@ -107,7 +106,7 @@ function refusingIfTooOld(task: Task, featureLevel: number): Task {
   return { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } }
 }
 
-/** A store that was set back gives the same numbers to other changes, so the number alone is not enough. */
+/** After a restore, the store reuses version numbers for different changes, so the time is included. */
 function versionOf({ meta }: StoreObject): string {
   return `${meta.version} ${meta.updatedAt}`
 }
@@ -133,7 +132,7 @@ function load(
       return network && { assigned: { kind: 'network', network }, version: versionOf(network) }
     }
     case 'registry-auth': {
-      // also here, because an old worker passes the header on as it is
+      // Pad the login here too, because an old worker passes the header on unchanged.
       const auth = paddedLogin(loginOfTasks(view.get('service', key.id)))
       return auth ? { assigned: { kind: 'registry-auth', serviceId: key.id, auth }, version: auth } : undefined
     }
@@ -196,7 +195,7 @@ export class AssignmentSet {
     return { set, removed }
   }
 
-  /** The digest of all that the node has got. It differs in each history, because versions do not compare across a restore. */
+  /** The digest of everything sent to the node. It includes the history id, because versions are not comparable across a restore. */
   digest(view: StoreView): number {
     return withMember(this.#sum, digestOf(view.cluster()?.history?.id ?? ''))
   }

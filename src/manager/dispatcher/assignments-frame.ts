@@ -5,7 +5,7 @@ import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatc
 import type { UpdateSummary } from '../../api/resumption.ts'
 import { encodeTransient } from '../../lib/encoding/codec.ts'
 
-/** An encoded value, as a text with one character for each byte. A small buffer needs twice the memory, and far longer to allocate. */
+/** An encoded value as a string with one character per byte. A small buffer would need twice the memory and be slower to allocate. */
 export type Item = string
 
 export interface AssignmentsFrame {

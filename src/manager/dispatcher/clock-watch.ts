@@ -19,9 +19,9 @@ interface Reading {
   readonly atMs: number
 }
 
-/** A message that was held up looks like a clock that is behind. So a difference counts only if it stays the same for a while. */
+/** A delayed message looks like a clock that is behind. So a difference counts only if it stays the same for a while. */
 const STEADY = { forMs: 3_000, withinMs: 2_000 } as const
-/** A node that has been silent for this long may have another time by now. */
+/** A node's clock difference is forgotten after this much silence, because its clock may have changed. */
 const FORGET_MS = 60_000
 
 export class ClockWatch {
@@ -29,7 +29,7 @@ export class ClockWatch {
   readonly #clock: Clock
   /** by node id: the first reading of the present difference */
   readonly #readings = new Map<string, Reading>()
-  /** the nodes that were heard since `#sweptMs` */
+  /** the nodes that have sent a message since `#sweptMs` */
   readonly #heard = new Set<string>()
   #sweptMs = 0
 
@@ -77,7 +77,7 @@ export class ClockWatch {
   }
 }
 
-/** Small changes are no news, so that a difference near the limit does not come and go. */
+/** Small changes are ignored, so that a difference near the limit does not flap. */
 function isNews(aheadMs: number, storedMs: number | undefined): boolean {
   return storedMs === undefined
     ? Math.abs(aheadMs) > CLOCKS_DIFFER_MS

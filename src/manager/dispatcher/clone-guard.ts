@@ -1,5 +1,5 @@
-// Keeps a node's session for the first of two machines with its identity. A clone looks like a restart or a new address, but for one thing:
-// the earlier swarmd still runs. So the leader calls both, and only if both answer, the one that has started later is a clone.
+// Detects two machines with the same node identity, and keeps the session for the original. A clone looks like a restart or an address
+// change, except that the earlier swarmd still runs. So the leader pings both. If both answer, the one that started later is the clone.
 
 import { CLONE_REPORT_MS } from '../../api/clones.ts'
 import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, type WorkerMessage } from '../../api/dispatcher.ts'
@@ -17,17 +17,17 @@ export interface CloneGuardOptions {
   readonly view: StoreView
   readonly sessions: ReadonlyMap<string, unknown>
   readonly liveness: Pick<Liveness, 'isExpected' | 'heard'>
-  /** A failure needs no retry, because the clone reports again. */
+  /** A failed write needs no retry, because the clone reports again. */
   readonly write: (nodeId: string, change: NodeChange) => void
   readonly clock: Clock
   readonly log: Log
 }
 
-/** A swarmd that has said `hello`. */
+/** A swarmd that has sent `hello` and waits for its session. */
 export interface Applicant {
   readonly nodeId: string
   readonly connection: Connection
-  /** undefined for an older worker, which answers no call */
+  /** undefined for an older worker, which does not answer a `roll-call` */
   readonly runId: string | undefined
   readonly address: string
   /** opens its session */
@@ -37,17 +37,17 @@ export interface Applicant {
 interface Waiting {
   readonly applicant: Applicant
   readonly timer: Timer
-  /** undefined: it waits for the node's return after an election */
+  /** undefined while the applicant waits for the original machine to reconnect after an election */
   readonly call?: { readonly holder: Applicant; readonly number: number; readonly startedMs: Map<Connection, number> }
 }
 
-/** A machine with a new address waits this long, because its old connection is silent. Workers wait twice as long for their welcome. */
+/** Time to answer a `roll-call`. A node with a new address waits this long; workers wait twice as long for their `welcome`. */
 const ANSWER_MS = 1_500
 const GONE_AFTER_MS = 3 * CLONE_REPORT_MS
 
 export class CloneGuard {
   readonly #options: CloneGuardOptions
-  /** by node: who has opened the last session, until its connection closes */
+  /** by node: the applicant that opened the last session, until its connection closes */
   readonly #holders = new Map<string, Applicant>()
   readonly #waiting = new Map<Connection, Waiting>()
   /** by node: when its clone has last reported */
@@ -71,7 +71,7 @@ export class CloneGuard {
     this.#reportedMs.clear()
   }
 
-  /** Admits the applicant, at once if nothing speaks against it, or closes its connection. */
+  /** Admits the applicant, at once if there is no sign of a clone, or closes its connection. */
   evaluate(applicant: Applicant, mayWait = true): void {
     const { view, sessions, liveness, clock } = this.#options
     const { nodeId, connection, runId, address } = applicant
@@ -86,7 +86,7 @@ export class CloneGuard {
     if (holder?.runId !== undefined && holder.runId !== runId) this.#call(applicant, holder)
     else if (holder || !hasMoved || node.status.state === 'down') this.#admit(applicant)
     else if (node.clone?.address === address) this.#refuse(applicant)
-    // The first machine may be on its way to this leader. A manager has looked for its first machine itself.
+    // After an election, the original machine may be about to connect, so wait for it. A manager has already checked for its original.
     else if (mayWait && !node.manager && liveness.isExpected(nodeId))
       this.#waiting.set(connection, {
         applicant,
@@ -102,7 +102,7 @@ export class CloneGuard {
       const [own, holders] = [applicant, call.holder].map((one) => call.startedMs.get(one.connection))
       if (own === undefined || holders === undefined) continue
       this.#endWait(applicant.connection)
-      // The clone has the session if the first machine was silent or cut off when it came.
+      // The current holder can be the clone, if the original was silent or cut off when the clone connected.
       this.#refuse(own < holders ? call.holder : applicant)
       if (own < holders) this.#admit(applicant)
     }
@@ -122,7 +122,7 @@ export class CloneGuard {
     if (!hasFeature(view.cluster(), 'clones')) return
     if (!this.#reportedMs.has(nodeId)) log.warn({ nodeId, address }, 'refused a clone of a node')
     const known = view.get('node', nodeId)
-    // Of several clones, one is named until it is gone.
+    // If there are several clones, the record names the same one until it is gone.
     if (known?.clone && known.clone.address !== address && known.clone.address !== known.status.address) return
     this.#reportedMs.set(nodeId, clock.nowMs())
     const since = formatTime(clock.wallMs())
@@ -149,13 +149,13 @@ export class CloneGuard {
       else this.evaluate(applicant, false)
     })
     this.#waiting.set(applicant.connection, { applicant, timer, call })
-    // The wait must not bring down a node that has a new address.
+    // Count the node as alive, so that a node with a new address is not marked down during this wait.
     liveness.heard(applicant.nodeId, clock.nowMs())
     for (const { connection } of [holder, applicant]) {
       try {
         connection.send(encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'roll-call', call: call.number }]))
       } catch (error) {
-        // A connection that is closing or full gives no answer.
+        // A connection that is closing or full counts as not answering.
         if (!(error instanceof CodedError)) throw error
       }
     }

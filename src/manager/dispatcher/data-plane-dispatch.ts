@@ -1,5 +1,5 @@
-// The dispatcher's work for data planes: sends records to the nodes that need them. Before a task stops, it also makes
-// all nodes withdraw the task's end points, which means that they send the task no new connections.
+// The dispatcher's work for data planes: sends records to the nodes that need them. Before a task stops, it also makes all nodes withdraw
+// the task's end points, which means that they stop sending new connections to the task.
 
 import { type DataPlaneReport, hasFixedRanges } from '../../api/data-plane.ts'
 import { returnMs } from '../../api/dispatcher.ts'
@@ -26,7 +26,7 @@ export function withDataPath(view: StoreView, node: Node, report: DataPlaneRepor
   const { subnet, ipv6Prefix } = nodeRangesOf(view.cluster()?.spec)
   const hasOldPrefix = hasFixedRanges(dataPath) && ipv6Prefix !== DEFAULT_NODE_RANGES.ipv6Prefix
   const all = [...problems, ...(hasOldPrefix ? [OLD_PREFIX] : []), ...overlapProblems(view, dataPath.routes)]
-  // An older version would send its encrypted packets to addresses that no other node has.
+  // An older version ignores the changed node subnet, and would send encrypted packets to addresses that no other node has.
   const isLeftBehind = hasFixedRanges(dataPath) && subnet !== DEFAULT_NODE_RANGES.subnet
   return { ...node, dataPath: { ...dataPath, ...(isLeftBehind && CANNOT_ENCRYPT), problems: all } }
 }
@@ -61,7 +61,7 @@ export class DataPlaneDispatch {
   readonly #heartbeatMs: () => number
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #withdrawals: Withdrawals
-  /** A node's bypass is confirmed like the withdrawal of a task that has the node's id. */
+  /** Tracks which nodes have confirmed the bypass of a leaving node. Reuses `Withdrawals`, with the node's id in place of a task id. */
   readonly #bypasses = new Withdrawals((nodeId) => this.#bypassed(nodeId))
   readonly #whenBypassed = new Map<string, () => void>()
   /** Nodes without a session whose containers may still run, with the time until which withdrawals wait for them. */
@@ -126,7 +126,7 @@ export class DataPlaneDispatch {
     this.#bypasses.acknowledged(nodeId, taskIds)
   }
 
-  /** Calls `then` when all connected nodes know that these tasks are on a leaving node. The store must already say so. */
+  /** Calls `then` when all connected nodes have confirmed that they route around these tasks. The store must show the node as leaving. */
   bypass(nodeId: string, tasks: readonly Task[], then: () => void): void {
     const networkIds = [...new Set(tasks.flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId)))]
     const sessions = this.#following(networkIds)
@@ -158,7 +158,7 @@ export class DataPlaneDispatch {
 
   /**
    * Call this regularly: ends withdrawals that have waited too long for a node.
-   * @param mayRun whether the leader still believes that a node without a session runs, although its usual time is over
+   * @param mayRun whether a node without a session still counts as running, although its usual deadline has passed
    */
   expire(nowMs: number, mayRun: (nodeId: string) => boolean): void {
     for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs && !mayRun(nodeId)) this.gone(nodeId)

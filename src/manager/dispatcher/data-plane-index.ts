@@ -24,7 +24,7 @@ export interface ChangedRecord {
   readonly key: DataPlaneKey
   /** number of nodes that the change concerns */
   readonly reach: number
-  /** An end point is lost: nodes send connections into the void until they know it. */
+  /** An end point was lost: until nodes learn this, the connections that they send to it fail. */
   readonly isUrgent: boolean
 }
 
@@ -105,7 +105,7 @@ export class DataPlaneIndex {
         break
       case 'network':
         this.#refresh(event.id, { kind: 'overlay-network', id: event.id })
-        // Tasks that still stop outlive their network, but their end points do not.
+        // Tasks that are still stopping can outlive their network, but their end points must not.
         if (!event.new) for (const { id } of this.#view.tasksUsingNetwork(event.id)) this.#refreshEndpoint(id, event.id)
         break
       case 'service':
@@ -178,7 +178,7 @@ export class DataPlaneIndex {
     this.#put(scope, key, record && recordEntry(record, ''))
   }
 
-  /** A node's peer record comes with its first end point on the network, and goes with its last one. */
+  /** A node's peer record is added with its first end point on the network, and removed with its last. */
   #refreshEndpoint(taskId: string, networkId: string): void {
     const scope = this.#scopes.get(networkId)
     if (!scope) return
@@ -214,7 +214,7 @@ export class DataPlaneIndex {
     digests[sum] = withMember(digests[sum], entry?.digest ?? 0, before?.digest)
     if (entry) entries.set(entry.key.id, entry)
     else entries.delete(key.id)
-    // Few nodes follow all peers, but they would change their kernel for each node that joins.
+    // Few nodes follow all peers, but each join changes their kernel. So pace these changes by the number of peers, not followers.
     const reach = name === ALL_PEERS ? entries.size : followers.size
     const change = { scope: name, key: entry?.key ?? key, reach, isUrgent }
     for (const follower of followers) follower.recordChanged(change)

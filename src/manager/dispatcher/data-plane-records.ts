@@ -25,7 +25,7 @@ import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
 
-/** The peers of a task that is not ready must still find it, because it may need them to become ready. */
+/** A task that is not ready must still be reachable by its peers, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
 }

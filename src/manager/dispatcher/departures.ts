@@ -1,5 +1,5 @@
-// The leader's side of a planned stop of swarmd. The machine may be about to shut down, so new connections bypass the node's tasks where
-// others can take them. The node's witness (api/witness.ts) then says whether the containers go on running.
+// The leader's side of a planned stop of swarmd. The machine may be about to shut down, so new connections go to tasks on other nodes where
+// possible. The node's witness (api/witness.ts) then reports whether the containers are still running.
 
 import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
 import { isBypassed } from '../../api/missing-node.ts'
@@ -34,7 +34,7 @@ interface HeardWitness {
   isConnected: boolean
 }
 
-/** A witness reports each second. A connection that ends after a longer silence has broken, and shows nothing of the machine. */
+/** A witness reports every second. If its connection ends after a longer silence, it broke, and the machine may not be running. */
 const CLOSED_BY_PEER_MS = 2_000
 
 export class Departures {
@@ -57,7 +57,7 @@ export class Departures {
     dataPlane.bypass(nodeId, tasks, () => session.send({ kind: 'bypassed', taskIds: tasks.map(({ id }) => id) }))
   }
 
-  /** A node is back with its first heartbeat, not with its `hello`: by then it has reported which of its containers have ended. */
+  /** A node counts as back at its first heartbeat, not at its `hello`, because by then it has reported which containers have ended. */
   beats(session: Session): void {
     const { view, write } = this.#options
     if (view.get('node', session.nodeId)?.awayUntil === undefined || this.#leaving.has(session)) return
@@ -87,14 +87,14 @@ export class Departures {
     }
   }
 
-  /** Call this when a session has ended whose worker leaves a witness. What the witness has said until then takes effect now. */
+  /** Call this when a session has ended and its worker has left a witness running. The witness's last report takes effect now. */
   sessionEnded(nodeId: string): void {
     const witness = this.#witnesses.get(nodeId)
     if (witness && (witness.isConnected || witness.testimony.state === 'shut-down'))
       this.#believe(nodeId, witness.testimony)
   }
 
-  /** A machine that closes a connection still runs, so swarmd has the rest of its time. */
+  /** If the machine closed the connection, it is still running, so swarmd gets the rest of its grace period. */
   closed(nodeId: string, connection: Connection): void {
     const { liveness, clock } = this.#options
     const witness = this.#witnesses.get(nodeId)
@@ -145,7 +145,7 @@ export class Departures {
   }
 }
 
-/** Whether the task gets connections that a task on another node can take. */
+/** Whether a task on another node can take over this task's new connections. */
 function hasStandIn(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || hasClientAffinity(service.spec.Labels) || !isServing(task) || task.attachments.length === 0)

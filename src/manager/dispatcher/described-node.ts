@@ -1,5 +1,5 @@
-// The record of a node with a session, after its worker has described it. A node whose engine has stopped with all its containers is down,
-// but keeps its session: its published ports still lead to the tasks of other nodes.
+// Updates the record of a connected node from its worker's description. A node whose engine has stopped with all its containers is down,
+// but keeps its session, because its published ports still forward to tasks on other nodes.
 
 import { runsNothing } from '../../api/engine-outage.ts'
 import type { Node } from '../../api/objects.ts'

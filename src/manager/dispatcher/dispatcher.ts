@@ -1,5 +1,5 @@
-// The leader's side of all workers: accepts their sessions, sends assignments and stores the reported statuses.
-// Other managers only tell workers where the leader is.
+// The leader's side of all worker sessions: accepts them, sends assignments and stores the reported statuses. Other managers only tell
+// workers where the leader is.
 
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -51,7 +51,7 @@ import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
 const DEFAULT_HEARTBEAT_MS = 5000
-/** The time between two looks for what has expired. It is shorter than the most only if a node's deadline is near. */
+/** Interval between two checks for expired deadlines. It is shorter than `most` only if a node's deadline is near. */
 const SWEEP_MS = { least: 100, most: 500 } as const
 const HELLO_TIMEOUT_MS = 5000
 /** A hello costs some milliseconds, and hundreds may arrive in one turn of the event loop. */
@@ -80,7 +80,7 @@ export interface DispatcherOptions {
 }
 
 export class Dispatcher {
-  /** sessions since the start of the process, by what their worker had to get */
+  /** sessions since the start of the process, counted by how much of its assignments the worker needed */
   readonly starts: Record<SessionStart, number> = { nothing: 0, part: 0, all: 0 }
   readonly #view: StoreView
   readonly #options: DispatcherOptions
@@ -128,7 +128,7 @@ export class Dispatcher {
       liveness: this.#liveness,
       dataPlane: this.#dataPlane,
       heartbeatMs: () => this.heartbeatMs,
-      // A failed write needs no retry here: heartbeats and testimonies are repeated.
+      // A failed write needs no retry here: heartbeats and witness reports are repeated.
       write: (nodeId, change) => this.#write(nodeId, change, () => {}),
     })
     this.#clones = new CloneGuard({
@@ -179,7 +179,7 @@ export class Dispatcher {
     return this.#hellos.size > HELLOS.crowdedAbove
   }
 
-  /** Whether the workers of a large cluster still arrive after an election. Work that can wait some seconds should do so. */
+  /** Whether the workers of a large cluster are still reconnecting after an election. Work that can wait a few seconds should wait. */
   get areReturning(): boolean {
     return this.#returning.areArriving
   }
@@ -235,7 +235,7 @@ export class Dispatcher {
   }
 
   #sweep(): void {
-    // taken first, so that the watch has evaluated each node whose time is over by then
+    // Read the time first, so that `look` has handled every node whose deadline is before `nowMs`.
     const nowMs = this.#clock.nowMs()
     this.#watch.look()
     this.clocks.look()
@@ -296,7 +296,7 @@ export class Dispatcher {
         this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
       } else if (message.kind === 'present') this.#clones.answered(connection, message)
       else if (message.kind === 'clone') {
-        // Behind a NAT, a clone still advertises the address of the first machine.
+        // Behind a NAT, a clone advertises the original machine's address, so use the connection's address then.
         const isOwn = message.address !== this.#view.get('node', nodeId)?.status.address
         this.#clones.reported(nodeId, addressOr(isOwn ? message.address : ''))
       } else if (message.kind === 'managers') sendRedirect(connection, undefined, this.#view)
@@ -402,7 +402,7 @@ export class Dispatcher {
       clock,
     })
     this.#sessions.set(nodeId, session)
-    // Until a node is served, withdrawals wait for it only if it had no session.
+    // Defer the assignments only if the node had no session. Otherwise withdrawals would not wait for the node until it is served.
     const wasMissing = !before && this.#liveness.isMissing(nodeId) && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
@@ -488,7 +488,7 @@ export class Dispatcher {
       case 'image-request':
         scope.spawn('image', async (signal) => {
           const problem = await this.#images.supply(nodeId, message, signal)
-          // The worker asks the next leader again.
+          // If the leadership has ended, the worker asks the next leader.
           if (!signal.aborted) session.send({ kind: 'image', taskId: message.taskId, problem })
         })
         break

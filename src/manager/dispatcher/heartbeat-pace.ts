@@ -1,16 +1,16 @@
-// Tells workers when to send their next heartbeat. A single heartbeat costs the leader several times as much as one among many, because
-// it has to wake up for it. So workers beat in groups, at times that the leader chooses. The answer is the larger part of the rest, so
-// in a large cluster most heartbeats get none.
+// Tells workers when to send their next heartbeat. A lone heartbeat costs the leader several times as much as one in a batch, because the
+// process must wake up for it. So workers send heartbeats in groups, at times that the leader chooses. Most of the remaining cost is the
+// reply, so in a large cluster most heartbeats get none.
 
 import type { HeartbeatPace } from '../../api/dispatcher.ts'
 import { untilMultipleMs } from '../../lib/time/clock.ts'
 
-/** A longer pause delays the news of a lost node, so it grows only with the cluster, and to half the period at most. */
+/** A longer pause delays the detection of a lost node, so it grows only with the cluster's size, and to at most half the period. */
 const PAUSE_MS = { small: 2_000, perThousand: 2_500 } as const
 const SMALL_CLUSTER_WORKERS = 500
-/** With a shorter period, a late heartbeat would have too little time, so workers keep their own, faster pace. */
+/** With a shorter heartbeat period, a late heartbeat would have too little margin, so workers keep their own, faster pace. */
 const LEAST_PERIOD_MS = 5_000
-/** Other work waits while the leader answers a group. */
+/** Limits the size of a group, because other work waits while the leader answers it. */
 const GROUP_SIZE = 100
 
 /** undefined: the worker keeps its own pace */

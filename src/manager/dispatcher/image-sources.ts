@@ -18,9 +18,9 @@ import { loginOfTasks } from '../tasks/job-runs.ts'
 
 export interface ImageOrigin {
   readonly node: Node
-  /** the name that the image gets on the target, and by which the node has it unless `containerId` is set */
+  /** the name that the image gets on the target; also its name on this node, unless `containerId` is set */
   readonly name: string
-  /** The image is that of this container, because a tag may have moved, and a copy has no digest. */
+  /** Send the image of this container: a tag may point to another image by now, and a copied image has no digest. */
   readonly containerId?: string
 }
 
@@ -30,7 +30,7 @@ export type ImageSources =
       readonly kind: 'allowed'
       readonly image: string
       readonly target: Node
-      /** They may have the image; the most likely one comes first. */
+      /** nodes that may have the image, the most likely one first */
       readonly origins: readonly ImageOrigin[]
       /** the problem if none of them has it */
       readonly absence: string
@@ -39,13 +39,13 @@ export type ImageSources =
 /** The task that will run the image. */
 type Runner = Pick<Task, 'spec' | 'serviceId' | 'serviceLabels'>
 
-/** Each node that hangs delays the answer. */
+/** Limits how many nodes are asked, because each node that hangs delays the answer. */
 const MAX_HOLDERS = 5
 
 /**
- * A node gets only the image of a task that it has to start, or of a successor that an update or a volume's move will give it. Any node may send a
- * built image, because its name proves its content. A pushed image comes from a manager: a worker must not choose the programs of other
- * services. While the registry is down, an image also comes from the nodes that have run it for the same service.
+ * A node gets an image only for a task that it has to start, or will get through an update or a volume move. Any node may send a built
+ * image, because its name verifies its content. A pushed image must come from a manager, so that a worker cannot choose what other services
+ * run. While the registry is down, an image may also come from nodes that have run it for the same service.
  */
 export function imageSources(view: StoreView, nodeId: string, request: ImageRequest): ImageSources {
   const [task, target] = [view.get('task', request.taskId), view.get('node', nodeId)]
@@ -68,7 +68,7 @@ export function imageSources(view: StoreView, nodeId: string, request: ImageRequ
   return { kind: 'allowed', image, target, origins, absence }
 }
 
-/** An older worker asks no other node for a built image, and reports only that it found no registry. */
+/** Explains the error of an older worker, which cannot fetch a built image from other nodes and only reports "No such image". */
 export function explainedForOldWorker(task: Task, status: TaskStatus): TaskStatus {
   const image = imageOf(task)
   if (!parseBuiltImage(image) || !status.error.includes('No such image')) return status
@@ -98,7 +98,7 @@ function originsByName(view: StoreView, runner: Runner, target: Node): readonly 
       .map((other) => other.nodeId),
   )
   const rank = ({ id, role }: Node): number => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
-  // The target may have its own platform's part of a built image under that part's name.
+  // The target itself may be a source: it may have the built image for its platform under the platform-specific name.
   const maySend = ({ id, role }: Node): boolean => isBuilt || (role === 'manager' && id !== target.id)
   return view
     .list('node')
@@ -107,17 +107,17 @@ function originsByName(view: StoreView, runner: Runner, target: Node): readonly 
     .map((node) => ({ node, name }))
 }
 
-/** The target may be among them: it can have the image for another service of the stack. */
+/** The result may include the target, which can have the image for another service of the stack. */
 function originsByContainer(view: StoreView, runner: Runner, target: Node): readonly ImageOrigin[] {
   const [service, image] = [view.get('service', runner.serviceId), imageOf(runner)]
   if (!service) return []
   const name = copyName(service.id, image)
-  // Nothing proves a worker's bytes, and with these rights they would own the cluster.
+  // An image from a worker cannot be verified, and with host access on a manager it could take over the cluster.
   const needsManager = target.role === 'manager' && hasRightsOnNode(runner)
   const holders = imageHolders(view, service, image).flatMap(({ nodeId, status }) => {
     const node = view.get('node', nodeId)
     if (!node || node.status.state === 'down' || (needsManager && node.role !== 'manager')) return []
-    // A task that runs has what the service serves now, also if its tag has moved since an earlier one.
+    // Prefer running tasks: they have the image that the service uses now, even if the tag has changed since an earlier task.
     const rank = (status.state === 'running' ? 0 : 2) + (node.role === 'manager' ? 0 : 1)
     return [{ node, rank, containerId: status.container?.ContainerID ?? '' }]
   })
@@ -144,8 +144,8 @@ function isWanted({ desiredState, status }: Task): boolean {
   return TASK_STATES[desiredState] <= TASK_STATES.complete && TASK_STATES[status.state] <= TASK_STATES.running
 }
 
-// Decides from which containers a service may get its image while the registry is down. The registry cannot check the login then, so
-// only what this login has run before counts.
+// Decides from which containers a service may get its image while the registry is down. The registry cannot check the login then, so only
+// images that have already run with the same login are allowed.
 
 /** The tasks with a container of the image: the service's own, and those of its stack with the same login. The newest comes first. */
 function imageHolders(view: StoreView, service: Service, image: string): readonly Task[] {
@@ -158,8 +158,8 @@ function imageHolders(view: StoreView, service: Service, image: string): readonl
 }
 
 /**
- * Whether the node has the image only because of another service's rights. A task runs what its node already has, whatever its own
- * login is, and that must not open the way to all other nodes.
+ * Whether the node has the image only because another service was allowed to pull it. A task can run any image that its node already has,
+ * whatever its own login is. That must not let it spread the image to all other nodes.
  */
 function isBorrowedOn(view: StoreView, nodeId: string, service: Service, image: string): boolean {
   const [first] = view
@@ -182,7 +182,7 @@ function loginOf(service: Service): string {
   return hasCredentials(login) ? paddedLogin(login) : ''
 }
 
-/** With a digest, the tag means nothing. */
+/** If the image has a digest, the tag is ignored. */
 function hasContainerOf({ spec, status }: Task, image: string): boolean {
   const own = spec.ContainerSpec?.Image ?? ''
   const isSame = own === image || (image.includes('@') && digestOf(own) === digestOf(image))

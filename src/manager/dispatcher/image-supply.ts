@@ -1,4 +1,4 @@
-// On the leader: brings an image to a node that asks for it, from the first of the allowed nodes that can send it.
+// On the leader: supplies an image to a node that asks for it, from the first allowed node that can send it.
 
 import type { ImageRequest } from '../../api/dispatcher.ts'
 import type { Node } from '../../api/objects.ts'
@@ -22,7 +22,7 @@ const MAX_NAMED_FAILURES = 3
 
 export class ImageSupply {
   readonly #options: ImageSupplyOptions
-  /** The last copy to each node. A node gets one image at a time, so that the next one can use its layers. */
+  /** The most recent transfer to each node. A node gets one image at a time, so that the next image can reuse its layers. */
   readonly #lastTo = new Map<string, Promise<string>>()
   /** by node, and by the names that the image may get there */
   readonly #running = new Map<string, Promise<string>>()

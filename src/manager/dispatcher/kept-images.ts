@@ -1,4 +1,4 @@
-// The images that the clean-up of workers must spare, because a rollback needs them.
+// The images that workers must not clean up, because a rollback needs them.
 
 import { cleanUpOf } from '../../api/cluster-settings.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
@@ -20,7 +20,7 @@ export class KeptImages {
     this.#names = this.#find()
   }
 
-  /** Only built images while the clean-up is off, so that other deployments send no message to every node. */
+  /** While clean-up is off, only built images are listed, so that other deployments do not cause a message to every node. */
   get names(): readonly string[] {
     return this.#names
   }
@@ -45,7 +45,7 @@ export class KeptImages {
   }
 }
 
-/** No registry has a built image, so a service needs it kept even if it has no task and no release. */
+/** A built image is in no registry, so it must be kept even if its service has no task and no release. */
 function builtImagesOf(object: StoreObject | undefined): readonly string[] {
   if (object?.kind !== 'service') return []
   return [object.spec, object.previousSpec, object.schedule?.runTemplate?.spec]

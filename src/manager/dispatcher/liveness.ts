@@ -1,24 +1,23 @@
-// Decides when a node is down. Pure: a table of deadlines for the dispatcher. How long a node has depends on what
-// happened:
+// Decides when a node is down. Pure: a table of deadlines for the dispatcher. A node's deadline depends on what happened:
 //
-// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period, after
-//   the pause that the leader has asked for.
-// - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running:
-//   10 s, or one heartbeat period if that is longer.
-// - The node has announced a planned stop: the announced time, at most 60 s. While a witness reports for it, it
-//   is also down when the witness has been silent for a heartbeat period.
-// - A new leader was elected: as long as after a crash, and longer while other nodes still arrive. The leader of a large
+// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period, after the pause that
+//   the leader has asked for.
+// - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running: 10 s, or one
+//   heartbeat period if that is longer.
+// - The node has announced a planned stop: the announced time, at most 60 s. While a witness reports for the node, it is also down
+//   when the witness has been silent for a heartbeat period.
+// - A new leader was elected: as long as after a crash, and longer while other nodes are still connecting. The leader of a large
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
-// - The leader stood still for so long that workers may have given up their sessions: as after an election.
-// - Many nodes of a large cluster are silent: as long as `LossBrake` spares it, unless it has announced its stop.
+// - The leader was stalled for so long that workers may have given up their sessions: as after an election.
+// - Many nodes of a large cluster are silent: as long as `LossBrake` spares the node, unless it has announced its stop.
 
 import { returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { LossBrake, type Verdict } from './loss-brake.ts'
 
 /**
- * After an election, each node that arrives gives the missing ones this much time from now, for each node of the cluster.
- * It is at most the time after a crash.
+ * After an election, each node that connects extends the deadline of the missing nodes to this time from now, multiplied by the number of
+ * nodes. The extension is at most the grace period after a crash.
  */
 const ARRIVAL_GRACE_MS_PER_NODE = 100
 
@@ -26,7 +25,7 @@ export class Liveness {
   readonly #heartbeatMs: () => number
   readonly #deadlines = new Map<string, number>()
   readonly #restsUntil = new Map<string, number>()
-  /** nodes that were not heard since an election or a stall */
+  /** nodes that have sent nothing since an election or a stall */
   readonly #expected = new Set<string>()
   /** nodes whose connection has closed without a goodbye */
   readonly #broken = new Set<string>()
@@ -44,7 +43,7 @@ export class Liveness {
     return this.#deadlines.size
   }
 
-  /** When the last expected node was heard. */
+  /** When an expected node last connected. */
   get lastArrivalMs(): number {
     return this.#lastArrivalMs
   }
@@ -57,7 +56,7 @@ export class Liveness {
     return this.#brake.spares(nodeId)
   }
 
-  /** Whether the leader waits for the node beyond its usual time. */
+  /** Whether the leader waits for the node beyond its usual deadline. */
   isMissing(nodeId: string): boolean {
     return this.isExpected(nodeId) || this.isSpared(nodeId)
   }
@@ -70,7 +69,7 @@ export class Liveness {
     return [...this.#expected]
   }
 
-  /** Whether expected nodes still arrive, so that the missing ones may only be at the end of the queue. */
+  /** Whether expected nodes are still connecting, so that the missing ones may just be at the end of the queue. */
   areArriving(nowMs: number): boolean {
     const graceMs = Math.min(returnMs(this.#heartbeatMs()), this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
     return nowMs < this.#lastArrivalMs + graceMs
@@ -121,8 +120,8 @@ export class Liveness {
   }
 
   /**
-   * Call this after a long stall of the leader. A node gets the time only once until it is heard, so that a leader that
-   * stalls again and again still finds dead nodes.
+   * Call this after a long stall of the leader. A node's deadline is extended only once until it sends a message, so that a leader that
+   * stalls repeatedly still detects dead nodes.
    */
   stalled(nowMs: number): void {
     for (const [nodeId, deadline] of this.#deadlines)
@@ -153,7 +152,7 @@ export class Liveness {
     this.#brake.release(nodeId)
   }
 
-  /** No node expires earlier, except a spared one; Infinity if there is none. */
+  /** The earliest deadline of a node that is not spared; Infinity if there is none. */
   get firstDeadlineMs(): number {
     let firstMs = Infinity
     for (const [nodeId, deadline] of this.#deadlines)
@@ -163,8 +162,8 @@ export class Liveness {
 
   /**
    * Call this before `expire`.
-   * @param leastLosses so many nodes may go down at once; Infinity: all
-   * @param isDrained such a node is never spared, because its tasks are replaced anyway
+   * @param leastLosses this many nodes may always go down at once; Infinity: all
+   * @param isDrained a drained node is never spared, because its tasks are replaced anyway
    */
   spare(nowMs: number, leastLosses: number, isDrained: (nodeId: string) => boolean): Verdict {
     const silent = this.#due(nowMs).filter((nodeId) => !this.#planned.has(nodeId))

@@ -1,24 +1,24 @@
-// Keeps a large cluster from giving up many nodes in a short time. Pure.
+// Keeps a large cluster from marking many nodes as down in a short time. Pure.
 //
-// If many nodes are silent, the cause is often overload, or the leader's network. To replace their tasks would add load, so that further
-// nodes fall silent. So when more nodes are in trouble than the cluster may lose at once, the silent ones are spared: they keep their
-// tasks for two minutes, and then go down one by one. Kubernetes does the like with --unhealthy-zone-threshold and its eviction rates.
+// If many nodes are silent, the cause is often overload or the leader's network. Replacing their tasks would add load and silence more
+// nodes. So if more nodes are silent than the cluster may lose at once, they are "spared": they keep their tasks for two minutes, and then
+// go down one by one. Kubernetes does something similar with --unhealthy-zone-threshold and its eviction rates.
 
 /** The cluster may lose this share of its nodes within WINDOW_MS. */
 const SHARE = 0.1
 const WINDOW_MS = 60_000
 const SPARED_MS = 120_000
-/** More than the time between two calls of `evaluate`, so that the rate does not depend on it. */
+/** Must exceed the time between two calls of `evaluate`, so that the loss rate does not depend on that time. */
 const CATCH_UP_MS = 1_000
 
 export interface Silence {
-  /** nodes whose time is over, spared or not */
+  /** nodes whose deadline has passed, spared or not */
   readonly due: readonly string[]
   /** nodes that will probably be due soon */
   readonly late: readonly string[]
   /** the number of nodes that are not down */
   readonly nodes: number
-  /** so many nodes may go down at once, whatever their share is */
+  /** this many nodes may always go down at once, whatever their share of the cluster is */
   readonly leastLosses: number
   /** how long a node may need to connect again */
   readonly returnMs: number
@@ -27,20 +27,20 @@ export interface Silence {
 export interface Verdict {
   /** nodes that are spared from now on */
   readonly spared: readonly string[]
-  /** spared nodes that are probably lost indeed, so that new connections should go to others */
+  /** spared nodes that are probably really lost, so that new connections should go to other nodes */
   readonly bypassed: readonly string[]
 }
 
 export class LossBrake {
   /** the longest silent first */
   readonly #spared = new Map<string, { readonly sinceMs: number; isFresh: boolean }>()
-  /** When each node was last spared or given up. One that has returned still counts: overloaded nodes come and go. */
+  /** When each node was last spared or marked down. A node that has returned still counts, because overloaded nodes flap. */
   readonly #troubledMs = new Map<string, number>()
   /** the size of the cluster before nodes were spared, so that the rate does not fall with each loss */
   #nodes = 0
   #holdsUntilMs = Number.NEGATIVE_INFINITY
   #nextLossMs = Number.NEGATIVE_INFINITY
-  /** when most nodes were last spared */
+  /** the last time that a majority of the nodes was spared */
   #outnumberedMs = Number.NEGATIVE_INFINITY
 
   get sparesAny(): boolean {
@@ -56,7 +56,7 @@ export class LossBrake {
     this.#spared.delete(nodeId)
   }
 
-  /** Afterwards, the due nodes that it does not spare are down. */
+  /** Decides which due nodes to spare. All other due nodes are down. */
   evaluate({ due, late, nodes, leastLosses, returnMs }: Silence, nowMs: number): Verdict {
     if (this.#spared.size === 0) this.#nodes = nodes
     const losses = Math.max(leastLosses, Math.floor(SHARE * this.#nodes))
@@ -64,7 +64,7 @@ export class LossBrake {
     for (const nodeId of fresh) this.#troubledMs.set(nodeId, nowMs)
     for (const [nodeId, atMs] of this.#troubledMs) if (nowMs - atMs > WINDOW_MS) this.#troubledMs.delete(nodeId)
     const troubled = new Set([...this.#troubledMs.keys(), ...this.#spared.keys(), ...late])
-    // When the cause has ended, the last nodes may be in the midst of a hopeless attempt to connect.
+    // Keep sparing nodes for a while after the cause has ended: the last nodes may still be stuck in a failing connection attempt.
     if (troubled.size > losses) this.#holdsUntilMs = nowMs + returnMs
     if (nowMs >= this.#holdsUntilMs) {
       for (const nodeId of due) this.#giveUp(nodeId, nowMs)
@@ -72,7 +72,8 @@ export class LossBrake {
     }
     for (const nodeId of fresh) this.#spared.set(nodeId, { sinceMs: nowMs, isFresh: true })
     this.#giveUpOverdue(new Set(due), WINDOW_MS / losses, nowMs)
-    // A minority could not take all connections, and the others probably run. When these return, the rest may follow soon.
+    // Bypass no node while a majority is spared: those probably still run, and the rest could not take all connections. After the majority
+    // returns, wait a little longer, because the remaining nodes may follow.
     if (2 * this.#spared.size > nodes) this.#outnumberedMs = nowMs
     const staleMs = nowMs - returnMs
     return { spared: fresh, bypassed: this.#outnumberedMs <= staleMs ? this.#markStale(staleMs) : [] }

@@ -1,4 +1,4 @@
-// Tells each node which images to fetch for the updates under way. The commands follow from the store, and are never written to it.
+// Tells each node which images to prefetch for running updates. These commands are derived from the store, and never stored.
 
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
@@ -23,7 +23,7 @@ export interface NextImageDispatchOptions {
   readonly clock: Clock
 }
 
-/** Changes within this time go out together. */
+/** Changes within this time are sent together. */
 const GATHER_MS = 50
 
 export class NextImageDispatch {
@@ -85,7 +85,7 @@ export class NextImageDispatch {
   }
 }
 
-/** Those for which an update waits come first. */
+/** The images that the node should prefetch. Those that an update is waiting for come first. */
 function nextImagesOf(view: StoreView, nodeId: string): readonly NextImage[] {
   const node = view.get('node', nodeId)
   const commands = new Map<string, NextImage>()
@@ -93,7 +93,7 @@ function nextImagesOf(view: StoreView, nodeId: string): readonly NextImage[] {
     const service = view.get('service', task.serviceId)
     if (!service || nextImageOf(task, service) === undefined) continue
     const isAwaited = hasUnpreparedSuccessor(view, task) && nextImageOn(task, service, node) !== 'present'
-    // Such a node gets no new task.
+    // A paused or drained node gets no new task.
     if (!isAwaited && (node?.spec.Availability ?? 'active') !== 'active') continue
     const command = commands.get(service.id) ?? successorImage(service, task)
     commands.set(service.id, isAwaited ? { ...command, reportIn: [...command.reportIn, task.id] } : command)
@@ -112,7 +112,7 @@ function hasUnpreparedSuccessor(view: StoreView, { id, serviceId, slot }: Task):
     .some((task) => task.origin?.predecessorId === id && isToRun(task.desiredState) && isBlocked(task))
 }
 
-/** Changes when the commands for a service change. The updater writes its progress much more often. */
+/** A key that changes only when the service's prefetch commands change, and not each time the updater writes its progress. */
 function updateKey(service: StoreObject | undefined): string {
   return service?.kind === 'service' && isBeingUpdated(service) ? `${service.specVersion} ${service.registryAuth}` : ''
 }

@@ -32,7 +32,7 @@ export class NodeDataPlane implements RecordFollower {
   readonly #followed = new Map<string, FollowedScope>()
   /** by the id in the record's key, which no other record has */
   readonly #dirty = new Map<string, ChangedRecord>()
-  /** whether the node follows ALL_PEERS, so that the peers in other scopes are no news for it */
+  /** whether the node follows ALL_PEERS, and so already has the peer records of all other scopes */
   #hasAllPeers = false
 
   /** @param options.changed called when there may be a difference to send */
@@ -52,7 +52,7 @@ export class NodeDataPlane implements RecordFollower {
     const { scope, key } = change
     const isNews = key.kind !== 'peer' || !this.#hasAllPeers || scope === ALL_PEERS
     if (isNews) this.#dirty.set(key.id, change)
-    // A node that is no hub any more follows other scopes.
+    // A node that stops being a hub must follow different scopes.
     if (isNews || (scope === HUBS && key.id === this.nodeId)) this.#changed(change)
   }
 
@@ -86,7 +86,7 @@ export class NodeDataPlane implements RecordFollower {
     return digests.set(PEERS, allPeers)
   }
 
-  /** The tasks may have left the node. The next `difference` follows their networks. */
+  /** Call this for changed tasks, including those that have left the node. The next `difference` updates the followed networks. */
   tasksChanged(taskIds: Iterable<string>): void {
     for (const id of taskIds) this.#count(id)
   }
@@ -143,7 +143,7 @@ export class NodeDataPlane implements RecordFollower {
     return undefined
   }
 
-  /** Any node may forward connections to a task on the ingress network, so the task's node must know them all. */
+  /** Any node may forward connections to a task on the ingress network, so the task's node must know all nodes. */
   #wanted(): ReadonlySet<string> {
     const wanted = new Set([ownScope(this.nodeId), HUBS])
     const ingress = this.#view.ingressNetwork()

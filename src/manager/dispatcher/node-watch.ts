@@ -1,7 +1,7 @@
-// Keeps the state of each node in the store: ready, unknown or down. `Liveness` says when a node's time is over; this file acts on it.
+// Keeps each node's state in the store: ready, unknown or down. `Liveness` says when a node's deadline has passed; this file acts on it.
 //
-// After an election, a small cluster's nodes are unknown until they connect. In a large cluster, two writes for each node would delay
-// their return, and new tasks would crowd on the first ones. So its workers stay ready while they keep arriving.
+// After an election, a small cluster's nodes are unknown until they connect. In a large cluster, two writes for each node would delay their
+// return, and new tasks would crowd on the first ones. So its workers stay ready as long as workers keep reconnecting.
 
 import { returnMs, SESSION_CLOSE } from '../../api/dispatcher.ts'
 import { AWAITED_AND_BYPASSED, isBypassedAsMissing, SPARED, SPARED_AND_BYPASSED } from '../../api/missing-node.ts'
@@ -37,11 +37,11 @@ const QUIET_PERIOD_MS = { least: 1_000, perNode: 3 } as const
 
 export class NodeWatch {
   readonly #options: NodeWatchOptions
-  /** the last stall of this manager that was made up for */
+  /** the last stall of this manager for which deadlines were extended */
   #stall: Stall | undefined
-  /** since when this manager leads, while some nodes count as ready that it has not heard yet */
+  /** when this manager became the leader; set only while some nodes count as ready although they have not connected yet */
   #trustsSinceMs: number | undefined
-  /** when the nodes that a restore awaits would be down otherwise */
+  /** when to bypass the nodes that a restore still waits for: the time at which they would normally be down */
   #bypassAtMs = Infinity
 
   constructor(options: NodeWatchOptions) {
@@ -88,7 +88,7 @@ export class NodeWatch {
     if (nowMs >= this.#bypassAtMs) this.#bypassAwaited()
   }
 
-  /** A restore waits minutes for its nodes, and often some of them are lost. Clients must not wait as long. */
+  /** A restore waits minutes for its nodes, and often some are lost. Route traffic around them, so that clients need not wait. */
   #bypassAwaited(): void {
     const { liveness, write, clock } = this.#options
     this.#bypassAtMs = Infinity
@@ -112,8 +112,8 @@ export class NodeWatch {
 
   #spare(nowMs: number): void {
     const { view, liveness, isLarge, smallUpTo, write, log } = this.#options
-    // Half of the largest small cluster is more than a rack, and less than the majority of any large one.
-    // A wait that has begun goes on if the removal of nodes makes the cluster small.
+    // Half of `smallUpTo` is more than a rack, but less than a majority of any large cluster. Nodes that are already spared stay spared,
+    // even if node removals make the cluster small.
     const leastLosses = isLarge() || liveness.sparesAny ? Math.floor(smallUpTo / 2) : Infinity
     const isDrained = (nodeId: string): boolean => view.get('node', nodeId)?.spec.Availability === 'drain'
     const { spared, bypassed } = liveness.spare(nowMs, leastLosses, isDrained)
@@ -129,7 +129,7 @@ export class NodeWatch {
     for (const nodeId of bypassed) mark(nodeId, SPARED_AND_BYPASSED)
   }
 
-  /** The clock leaves out the stall itself. But after a long one, workers also need time to connect again. */
+  /** The clock already excludes the stall itself. But after a long stall, workers also need time to reconnect. */
   #makeUpForStall(): void {
     const { sessions, liveness, heartbeatMs, write, clock, log } = this.#options
     const { stalls } = clock
@@ -153,7 +153,7 @@ export class NodeWatch {
       sessions.has(nodeId) || node.status.state === 'down'
         ? undefined
         : { ...withState(node, 'down', 'heartbeat failure'), downSince }
-    // If the write fails, the node expires again in the next look.
+    // If the write fails, the node expires again in the next call of `look`.
     write(nodeId, down, () => {
       if (!sessions.has(nodeId)) liveness.again(nodeId, clock.nowMs())
     })
@@ -168,7 +168,10 @@ function awaitedForMs({ awaitedUntil, awaitedMs }: Node, nowMs: number): number 
   return startOfWatch(untilMs - awaitedMs, awaitedMs, { nowMs, steadySinceMs: nowMs }) + awaitedMs - nowMs
 }
 
-/** One of the managers is probably lost. A schedule waits for the reports of unknown nodes, before it calls a run unfinished. */
+/**
+ * The nodes that become unknown after an election even in a large cluster: managers, because one of them is probably lost, and nodes with
+ * scheduled runs, because a schedule waits for the reports of unknown nodes before it calls a run unfinished.
+ */
 function neverTrusted(view: StoreView): readonly string[] {
   const runs = view.list('service').flatMap(({ id, schedule }) => (schedule ? view.tasksOfService(id) : []))
   const withRuns = runs.flatMap((task) => (task.nodeId && !hasEnded(task) ? [task.nodeId] : []))

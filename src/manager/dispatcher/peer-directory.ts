@@ -13,7 +13,7 @@ export const SMALL_UP_TO = 100
 interface Listed {
   readonly peer: Peer
   readonly entry: RecordEntry
-  /** whether the node is a hub whatever other nodes there are */
+  /** whether the node is a hub regardless of the other nodes */
   readonly standsOut: boolean
 }
 
@@ -84,8 +84,8 @@ export class PeerDirectory {
       return undefined
     }
     const peer: Peer = this.#isSparse ? { ...plain, sparse: true } : plain
-    // Every node keeps its containers from all control ports and tunnel ports, so it must know the unusual ones. New
-    // generations of WireGuard keys spread from managers too.
+    // Every node blocks its containers from all control and tunnel ports, so it must know the nodes with non-default ports. New generations
+    // of WireGuard keys also spread from managers.
     const hasOwnPort = peer.port !== (this.#view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)
     const isOld = node.dataPath !== undefined && needsAllPeers(node.dataPath)
     const standsOut = node.role === 'manager' || node.manager !== undefined || hasOwnPort || isOld
@@ -100,7 +100,7 @@ export class PeerDirectory {
   }
 }
 
-/** Among equals the lowest number wins, so that all managers choose the same node. */
+/** In a tie, the lowest node number wins, so that all managers choose the same node. */
 function isNarrower(peer: Peer, other: Peer | undefined): boolean {
   if (peer.mtu === 0) return false
   return !other || peer.mtu < other.mtu || (peer.mtu === other.mtu && peer.number < other.number)

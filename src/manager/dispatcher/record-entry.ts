@@ -8,7 +8,7 @@ import { bytesOf, type Item, itemOf } from './assignments-frame.ts'
 
 export interface RecordEntry {
   readonly key: DataPlaneKey
-  /** in the short form */
+  /** encoded in the short form (as a row) */
   readonly item: Item
   readonly digest: number
   /** the node of a peer or of an end point; otherwise empty */
@@ -22,7 +22,7 @@ export function recordEntry(record: DataPlaneRecord, nodeId: string): RecordEntr
 
 const longForms = new WeakMap<RecordEntry, Item>()
 
-/** The entry's item for an older worker, which knows no rows. */
+/** The entry in the long form, for an older worker that cannot read rows. */
 export function inLongForm(entry: RecordEntry): Item {
   const long =
     longForms.get(entry) ??

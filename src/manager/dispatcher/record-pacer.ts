@@ -1,13 +1,12 @@
-// Limits how many messages the leader sends only for the sake of data plane records. Such a message costs both sides
-// far more than a record in it, and a mass deployment changes some record of every node all the time. So sessions
-// wait for their turn, and meanwhile gather more. A message that goes out for another reason takes the records along.
-// All messages are made in slices, because those for thousands of sessions would block Raft for seconds.
+// Rate-limits messages that carry only data plane records. A message costs both sides far more than one record, and a mass deployment
+// constantly changes records of every node. So each session waits for its turn and collects records meanwhile. A message that is sent for
+// another reason includes the collected records. Messages are built in time slices, because thousands would block Raft for seconds.
 
 import { SlicedQueue } from '../../lib/async/slices.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 const TURNS_PER_SECOND = 500
-/** Unused turns are saved up, so that two changes for all nodes go out at once. */
+/** Unused turns accumulate up to this limit, so that two changes for all nodes can be sent without delay. */
 const SAVED_TURNS = { base: 100, perSession: 2 }
 const LOOK_MS = 20
 

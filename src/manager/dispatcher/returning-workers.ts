@@ -1,18 +1,18 @@
-// The workers of a large cluster that have got their welcome from a new leader, and wait for their assignments. The assignments cost the
-// leader several times as much. With the welcome, heartbeats and statuses flow again, so all workers get that first.
+// Queues the workers of a large cluster that have their `welcome` from a new leader and wait for their assignments. Assignments cost the
+// leader several times as much, and `welcome` alone restores heartbeats and statuses, so all workers get that first.
 
 import { SlicedQueue } from '../../lib/async/slices.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Session } from './session.ts'
 
-/** The return is over when no worker has come for this long. */
+/** Reconnection counts as finished when no worker has connected for this long. */
 const QUIET_PERIOD_MS = 300
-/** Stragglers must not keep all others waiting. */
+/** Limits the total wait, so that a few slow workers do not delay all others. */
 const LONGEST_MS_PER_NODE = 3
 
 export class ReturningWorkers {
   readonly #clock: Clock
-  /** the rest of the work for each `hello` */
+  /** for each session, the function that finishes handling its `hello` */
   readonly #unserved = new Map<Session, () => void>()
   readonly #queue: SlicedQueue
   readonly #urgent: SlicedQueue
@@ -26,7 +26,7 @@ export class ReturningWorkers {
     this.#urgent = new SlicedQueue(clock)
   }
 
-  /** Whether welcomes have priority over all work that can wait. */
+  /** Whether workers are still reconnecting, so that their `welcome` has priority over all work that can wait. */
   get areArriving(): boolean {
     return this.#leftMs > 0
   }
@@ -39,7 +39,7 @@ export class ReturningWorkers {
     return Math.min(this.#untilMs, this.#lastMs + QUIET_PERIOD_MS) - this.#clock.nowMs()
   }
 
-  /** Call this when this manager becomes the leader of so many nodes. */
+  /** Call this when this manager becomes the leader, with the number of nodes. */
   expect(nodes: number): void {
     this.#lastMs = this.#clock.nowMs()
     this.#untilMs = this.#lastMs + nodes * LONGEST_MS_PER_NODE

@@ -1,4 +1,4 @@
-// The digests that a worker has got in its session (api/resumption.ts). Pure bookkeeping.
+// Tracks the digests that were sent to a worker in its session (api/resumption.ts). Pure bookkeeping.
 
 import { type Digests, type Holdings, OBJECTS } from '../../api/resumption.ts'
 
@@ -6,8 +6,8 @@ export class SentDigests {
   #sent: ReadonlyMap<string, number> = new Map()
 
   /**
-   * Begins a complete set, and returns the sections that the worker has already. It gets its objects again if any status differs, because
-   * it then compares each task's status with its own.
+   * Begins a complete set, and returns the sections that the worker has already. If any task status differs, the worker gets its objects
+   * again, so that it can compare each status with its own.
    * @param holdings undefined: the worker gets everything
    * @param statuses the `statusDigest` of the node's tasks in the store
    */
@@ -18,7 +18,7 @@ export class SentDigests {
     return new Set(this.#sent.keys())
   }
 
-  /** The digests that the worker lacks. They count as sent. */
+  /** Returns the digests that the worker lacks, and records them as sent. */
   take(current: ReadonlyMap<string, number>): Digests {
     const changed: [string, number][] = []
     for (const [section, digest] of current)

@@ -79,7 +79,7 @@ interface Part {
 /** How much of its assignments a worker got at the start of its session. */
 export type SessionStart = 'nothing' | 'part' | 'all'
 
-/** `programmed` names only complete sets and messages with data plane records. */
+/** The worker answers with `programmed` only to complete sets and to messages with data plane records. */
 function isAnswered({ complete, pieces }: Part): boolean {
   return complete || pieces.some(({ isRecord }) => isRecord)
 }
@@ -92,7 +92,7 @@ interface Awaited {
 export class Session {
   readonly id: string
   readonly nodeId: string
-  /** what the last answer to a heartbeat has allowed */
+  /** the heartbeat pace in the last `heartbeat-ack` */
   pace: HeartbeatPace | undefined
   readonly #connection: Connection
   readonly #view: StoreView
@@ -140,7 +140,7 @@ export class Session {
     /** The worker has said in `hello` that it stops a draining task only after the manager's `withdrawn`. */
     readonly awaitsWithdrawals: boolean
     readonly takesRows: boolean
-    /** The worker has told its holdings in `hello`, so it takes digests. */
+    /** The worker has listed in `hello` what it already has, so it understands digests. */
     readonly resumes: boolean
     /** called when the node has confirmed that its kernel sends these tasks no new connections */
     readonly onWithdrawn: (taskIds: readonly string[]) => void
@@ -266,7 +266,7 @@ export class Session {
     if (waitMs <= 0) hurry()
   }
 
-  /** Most changes of a task are statuses from this worker. They change only records, which can wait for a turn. */
+  /** Most task changes are statuses from this worker. They change only data plane records, which can wait for the pacer. */
   readonly #lookAtTasks = (): void => {
     if (this.#dirty.size === 0) return
     const objects = this.#takeObjects()
@@ -340,7 +340,7 @@ export class Session {
     else {
       this.#awaited = [...this.#awaited, { sequence: this.#answeredSequence, taskIds }]
       this.noteProgrammed(this.#programmedSequence)
-      // An empty message asks for the answer that a quiet one has waived.
+      // The worker does not answer a `quiet` message, so send an empty message to get an answer.
       if (this.#wasQuiet && this.#awaited.length > 0 && this.#waiting.length === 0)
         this.#waiting.push({ pieces: [], complete: false, more: false, withdraws: [] })
     }

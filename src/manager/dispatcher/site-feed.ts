@@ -1,11 +1,11 @@
-// All that the dispatcher knows of routes: a feed that it tells about sessions and changes, and that sends proxies what they need.
+// The dispatcher's only interface to routes. The feed is told about sessions and changes, and sends proxies what they need.
 
 import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import type { Session } from './session.ts'
 
 export interface SiteFeed {
-  /** @param featureLevel that of the session's worker */
+  /** @param featureLevel the feature level of the session's worker */
   begins(session: Session, featureLevel: number): void
   observe(events: readonly StoreEvent[]): void
   /** The leadership has ended. */
