@@ -1,5 +1,4 @@
-// What the leader asks of ACME servers, and the objects of the store that it needs for that. src/daemon/acme speaks the
-// protocol.
+// The leader's interface to ACME servers, and the stored objects that it needs for them. src/daemon/acme implements the protocol.
 
 import { rootCertificates } from 'node:tls'
 import { type AcmeSettings, clusterDirectory } from '../../api/http/acme-settings.ts'
@@ -29,7 +28,7 @@ interface ServerRequest {
 
 export interface OrderRequest extends ServerRequest {
   readonly accountKeyPem: string
-  /** Only a new account needs it, so its secret may be gone later. Throws if the secret is missing or invalid. */
+  /** Called only for a new account, so the secret may be removed later. Throws if the secret is missing or invalid. */
   readonly externalAccount: () => ExternalAccount
   readonly host: string
   readonly keyPem: string
@@ -50,7 +49,7 @@ export interface RenewalInfo extends RenewalWindow {
   readonly retryAfterMs: number
 }
 
-/** The cluster's server must have one of the given roots. Other servers may also have a public one. @throws {CodedError} */
+/** The trusted roots for an ACME server: only the configured ones for the cluster's, also public ones for others. @throws {CodedError} */
 export function trustOf(view: StoreView, { directory, trust }: AcmeSettings): string | undefined {
   if (!trust) return undefined
   const data = view.byName('config', trust)?.spec.Data
@@ -67,7 +66,7 @@ export function externalAccountOf(view: StoreView, { eab }: AcmeSettings): Exter
   )
 }
 
-/** What the next order would lack, as text for users. */
+/** The missing or invalid objects that would make the next order fail, as text for users. */
 export function acmeObjectProblems(view: StoreView, { trust, eab }: AcmeSettings): readonly string[] {
   const problems =
     trust && !view.byName('config', trust) ? [`label ${PROXY.acmeTrust.label}: config not found: ${trust}`] : []

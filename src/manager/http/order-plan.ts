@@ -35,8 +35,8 @@ export function namedDirectory(spec: SwarmSpec | undefined, { certificate, acme 
 }
 
 /**
- * A certificate stays until it is due, whichever server the labels name. Only those that browsers distrust give way at
- * once. While the whole cluster tries a staging server, trusted certificates are renewed where they came from.
+ * A certificate is kept until it is due, even if the labels name another server. Only certificates that browsers distrust are replaced at
+ * once. While the whole cluster uses a staging server, trusted certificates are renewed at their original issuer.
  */
 export function orderPlan(spec: SwarmSpec | undefined, routes: HostRoutes, stored: Certificate): OrderPlan | undefined {
   const named = namedDirectory(spec, routes)
@@ -51,14 +51,14 @@ export function orderPlan(spec: SwarmSpec | undefined, routes: HostRoutes, store
   return { settings, dueMs, attemptMs: Math.max(dueMs, failure?.retryMs ?? 0), failure }
 }
 
-/** `attemptMs`, without a back-off that began while the leader's clock was ahead. */
+/** `attemptMs`, but ignoring a back-off that began while the leader's clock was ahead. */
 export function nextAttemptMs({ dueMs, attemptMs, failure }: OrderPlan, nowMs: number): number {
   const isMisdated = isFromTheFuture(failure?.atMs ?? 0, nowMs) || attemptMs > nowMs + LONGEST_RETRY_MS + HOUR_MS
   return isMisdated ? dueMs : attemptMs
 }
 
 /**
- * Attempts slow down to one a day, but a certificate that is about to expire gets one each hour.
+ * The back-off grows to one attempt a day, but shrinks to one an hour as the certificate nears its expiry.
  * @param askedMs the server's Retry-After; 0 without one
  */
 export function nextFailure(
@@ -87,8 +87,8 @@ export interface RenewalWindow {
 }
 
 /**
- * The time of renewal within the server's window. The certificate chooses the point, so that every leader finds the same
- * one. A certificate that is due stays so, and none is renewed later than at nine tenths of its life.
+ * The renewal time within the server's window. It is derived from the certificate's hash, so that every leader computes the same time. A
+ * certificate that is due stays due, and renewal is never later than at 90% of the lifetime.
  */
 export function renewalIn(
   { startMs, endMs }: RenewalWindow,

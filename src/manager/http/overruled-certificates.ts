@@ -1,4 +1,4 @@
-// A host has one certificate, so the labels of one service decide for all that share the host. This says who loses.
+// A host has one certificate, so one service's labels decide for all services on the host. Reports whose labels are overruled.
 
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
 import type { StoreView } from '../store/types.ts'
@@ -12,7 +12,7 @@ export interface Overruled {
 
 const MAX_WARNINGS = 8
 
-/** A service without a wish loses nothing to one with a shorter path, because it is a guest on that one's host. */
+/** A service that requests no specific certificate is not reported if the winner has a shorter path, and so owns the host. */
 export function overruledCertificates(view: StoreView, { entries, certificate }: HostRoutes): readonly Overruled[] {
   const secure = entries.filter(({ route, isActive }) => isActive && route.scheme === 'https')
   const isGiven = typeof certificate === 'object'
@@ -37,7 +37,7 @@ export function overruledCertificates(view: StoreView, { entries, certificate }:
   })
 }
 
-/** For a service that the store already has. */
+/** The service must already be in the store. */
 export function certificateWarnings(view: StoreView, serviceId: string): readonly string[] {
   if (view.get('service', serviceId)?.httpRole !== 'backend') return []
   const isOwn = ({ service }: RouteEntry): boolean => service.id === serviceId

@@ -32,7 +32,7 @@ const FIRST_SPEC: ServiceSpec = {
       CapabilityDrop: ['ALL'],
       CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
       StopGracePeriod: 30e9,
-      // Workers replace this mount. An older worker rejects the task with this path, and so gets no requests.
+      // Workers replace this mount. An older worker does not, so it rejects the task with this path in the error, and gets no requests.
       Mounts: [{ Type: 'bind', Source: '/run/swarmd/proxy-needs-feature-level-5', Target: PROXY_FOLDER }],
     },
   },
@@ -40,7 +40,7 @@ const FIRST_SPEC: ServiceSpec = {
   EndpointSpec: { Mode: 'vip', Ports: [port('tcp', 80), port('tcp', 443), port('udp', 443)] },
 }
 
-/** The settings decide image and constraints. All else stays as the user has changed it, such as limits and logs. */
+/** The cluster's settings decide image and constraints. The user's other changes, such as limits and logging, are kept. */
 export function proxySpec(
   { image, constraints }: HttpSettings,
   spec: ServiceSpec = storedServiceSpec(FIRST_SPEC, PROXY_SERVICE),
@@ -81,7 +81,7 @@ export function proxyNodes(view: StoreView): readonly Node[] {
   return tasks.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []).filter(({ status }) => status.state !== 'down')
 }
 
-/** The nodes that are down and had a proxy. It outlives `swarmd`, and then keeps its last routes. */
+/** The nodes that are down and had a proxy. Such a proxy may outlive `swarmd` and keep serving its last routes. */
 export function lostProxyNodes(view: StoreView): readonly Node[] {
   const tasks = view.tasksOfService(proxyService(view)?.id ?? '').filter(hasEndpoints)
   const ids = new Set(tasks.map(({ nodeId }) => nodeId))

@@ -1,4 +1,4 @@
-// Joins what the nodes report about routes that keep answering with 5xx, or hang.
+// Merges the nodes' reports about routes that keep answering with 5xx or hang.
 
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import type { RouteErrorsJson } from '../../api/http/route-json.ts'

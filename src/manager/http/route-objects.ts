@@ -28,7 +28,7 @@ export interface ExternalAccount {
   readonly hmacKey: string
 }
 
-/** Each route carries a copy to the proxies. */
+/** Size limit for an object, because each route that uses it sends a copy to the proxies. */
 const MAX_BYTES = 64 * 1024
 const CURVES: readonly string[] = ['prime256v1', 'secp384r1', 'secp521r1']
 

@@ -1,5 +1,5 @@
-// Finds the servers that the proxy asks besides a route's own tasks: for forward auth, and for error pages. The proxy is
-// on no network of a service, so a service that it asks becomes a back end, like one with routes.
+// Finds the servers that the proxy calls besides a route's own tasks: for forward auth and for error pages. The proxy is not on any
+// service's network, so a service that it calls becomes a back end, like a service with routes.
 
 import type { Service } from '../../api/objects.ts'
 import { type Peer, type PeerName, type PeerUrl, type Route, routeUrl } from '../../api/routes/route.ts'
@@ -14,7 +14,7 @@ import { isApart, type RouteReader } from './service-routes.ts'
 
 /** The proxy's own addresses, and those of the tasks behind it. */
 const OWN_ADDRESS = /^(127|0|240)\.[\d.]+$|(^|\.)localhost$/
-/** The proxy can leave out these steps of a route when it asks the route's tasks itself. */
+/** Steps of a route that the proxy may skip when it calls the route's tasks directly. */
 const PASSABLE: readonly string[] = ['allow', 'allow-hosts', 'headers', 'cors', 'cookie', 'max-body', 'error-pages']
 
 /** A route, and how the proxy reaches its tasks. */
@@ -23,7 +23,7 @@ export interface Served extends Pick<Peer, 'port' | 'tls'> {
   readonly route: Route
 }
 
-/** It is valid until the store changes. */
+/** An instance is valid until the store changes. */
 export class RoutePeers {
   readonly #view: StoreView
   readonly #services = new Map<string, readonly Service[]>()
@@ -32,7 +32,7 @@ export class RoutePeers {
     this.#view = view
   }
 
-  /** The ids of the services that the routes of all services name. */
+  /** The ids of the services that any route uses for forward auth or error pages. */
   asked(read: RouteReader): ReadonlySet<string> {
     const ids = this.#view.list('service').flatMap(({ spec }) => {
       const names = read(spec).routes.flatMap(({ steps }) =>
@@ -98,8 +98,8 @@ export class RoutePeers {
 }
 
 /**
- * A short name counts in its own stack first. One of another stack counts only on a shared network: any
- * application that answers 200 would let everybody in.
+ * A short name is looked up in the route's own stack first. A service of another stack matches only on a shared network, because forward
+ * auth with the wrong application would admit everybody if that application answers 200.
  */
 export function peerCandidates<S extends Pick<Service, 'spec' | 'httpRole'>>(
   services: readonly S[],
@@ -130,9 +130,9 @@ function networksOf({ TaskTemplate }: ServiceSpec): readonly string[] {
 }
 
 /**
- * The route that would take the request. The proxy must not send it through itself: it would replace the forwarded
- * headers, and the server would then judge its own host instead of the guarded one. A wildcard does not count, because
- * one of its names may lead elsewhere.
+ * The route that would receive the request. The proxy must not send the request through itself: it would replace the forwarded headers, and
+ * the auth server would then check its own host instead of the protected one. Wildcard routes are ignored, because some of their names may
+ * point elsewhere.
  */
 function ownRoute({ host, isSecure }: PeerUrl, uri: string, ofHost: readonly Served[]): Served | undefined {
   if (ofHost.length === 0) return undefined

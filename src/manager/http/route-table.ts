@@ -55,7 +55,7 @@ export type RouteTable = ReadonlyMap<string, HostRoutes>
 const DEFAULT_PORT = 80
 const HTTPS_PORT = 443
 
-/** Several controllers ask after each change, and the leader does nothing else while it derives a table. */
+/** A cache: several controllers need the table after each change, and deriving it blocks the leader. */
 const latest = new WeakMap<StoreView, { readonly index: number; readonly table: RouteTable }>()
 
 export function routeTable(view: StoreView): RouteTable {
@@ -141,7 +141,7 @@ export function portOfRoute({ port, options }: Route, ports: readonly number[]):
   return port ?? (ports.length === 1 ? ports[0]! : options.protocol === 'https' ? HTTPS_PORT : DEFAULT_PORT)
 }
 
-/** Without its server, forward auth answers 503, and error pages are left out. */
+/** If its server cannot be found, forward auth answers 503, and error pages are left out. */
 function withPeers(
   view: StoreView,
   entry: RouteEntry<PeerName>,
@@ -158,7 +158,7 @@ function withPeers(
     const peer = orElse(() => find(step.peer, step.uri), report)
     if (!peer) return isAuth ? [UNAVAILABLE] : []
     const service = view.get('service', peer.serviceId ?? '')
-    // The step stays: the proxy follows tasks by itself, and answers 503 without one.
+    // Keep the step: the proxy tracks the tasks itself, and answers 503 while there is none.
     if (service && !view.tasksOfService(service.id).some((task) => task.httpRole && isServing(task)))
       report(`no task of ${service.spec.Name} takes requests of the proxy yet: see "swarmctl why ${service.spec.Name}"`)
     return [{ ...step, peer }]
@@ -185,7 +185,7 @@ function certificateOf(entries: readonly RouteEntry[]): HostRoutes['certificate'
   return secure.find(({ given }) => given)?.given ?? (isPrivate ? 'cluster' : 'acme')
 }
 
-/** If the services of a host disagree, the route with the lowest priority decides, which is usually the whole host's. */
+/** If the services of a host disagree, the route with the lowest priority decides, which is usually the one for the whole host. */
 function acmeChoice(view: StoreView, entries: readonly RouteEntry[]): AcmeChoice | undefined {
   for (const { service, route, isActive } of entries.toReversed()) {
     const { acme, acmeEab } = route.options
@@ -196,8 +196,8 @@ function acmeChoice(view: StoreView, entries: readonly RouteEntry[]): AcmeChoice
   return undefined
 }
 
-// Finds the routes from Traefik's labels that are exceptions from a guard. The proxy ignores the letter case of a path,
-// which must not widen an exception: Traefik gives /S/x to the guarded host, not to its public /s/.
+// Finds routes from Traefik labels that exempt a path from an access check. The proxy ignores letter case in paths, which must not widen
+// the exemption: Traefik sends /S/x to the protected route, not to the public /s/.
 
 interface Guarded {
   readonly route: Route
@@ -213,7 +213,7 @@ function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {
   )
   const byHost = groupBy(guards, ({ route }) => route.host)
   const strict = all.filter(({ route: { scheme, host, path: given, match, when }, steps }, rank) => {
-    // Only our own labels match folders, and they promise every letter case.
+    // Only swarmctl's own labels match folders, and they are meant to be case-insensitive.
     if (match === 'folder' || (given === '' && !when)) return false
     const path = given.toLowerCase()
     const own = new Set(steps.map((step) => JSON.stringify(step)))

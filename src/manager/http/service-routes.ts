@@ -26,7 +26,7 @@ function supportsRoutes(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'http')
 }
 
-/** The reader is valid until the store changes. It ignores the Traefik labels of a service with our own label. */
+/** The reader is valid until the store changes. It ignores the Traefik labels of a service that has swarmctl's own route label. */
 export function routeReader(view: StoreView): RouteReader {
   if (!supportsRoutes(view)) return () => NONE
   const { readsTraefik } = httpSettings(view.cluster()?.spec)
@@ -63,8 +63,8 @@ export function isApart({ TaskTemplate }: ServiceSpec): boolean {
 }
 
 /**
- * What only one service can have; undefined if any number can. A canary has a claim of its own beside the service whose
- * requests it shares.
+ * A key that only one service may hold; undefined if any number of services may have the route. A canary's key differs from that of the
+ * service whose requests it shares.
  */
 export function routeClaim(route: Route): string | undefined {
   const { host, path, match, when, options } = route
@@ -77,7 +77,7 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   if (objectKind === 'secret' || objectKind === 'config') return view.httpBackends().length > 0
   if (objectKind !== 'service') return objectKind === 'cluster' || objectKind === 'certificate'
   if (old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion) return false
-  // Forward auth names a service.
+  // Forward auth refers to a service by name, so a service without routes can matter too.
   const asNamed = (one: StoreEvent['new']): string | false =>
     one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole])
   const hasRole = [old, next].some((one) => one?.kind === 'service' && one.httpRole)
@@ -87,10 +87,10 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))
 }
 
-/** The store gives the same list of back ends until one changes. */
+/** A cache. The list can be its key, because the store returns the same array until a back end changes. */
 const NAME_OTHERS = new WeakMap<readonly Service[], boolean>()
 
-/** If no route names a server, services without routes come and go without a new look at all routes. */
+/** If no route refers to another server, adding or removing a service without routes does not require recomputing the routes. */
 function mayNameOthers(backends: readonly Service[]): boolean {
   const mayName = ({ spec }: Service): boolean =>
     spec.Labels?.[HTTP_LABEL] === undefined ||

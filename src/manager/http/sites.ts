@@ -19,7 +19,7 @@ export function siteOf(view: StoreView, host: string, { entries, certificate }: 
   return pair && { host, routes, certificate: { certPem: pair.certPem, keyPem: pair.keyPem } }
 }
 
-/** A canary has no route of its own beside the main service, so that requests cannot get around the main one's steps. */
+/** A canary gets no separate route next to the main service, so that requests cannot bypass the main route's steps. */
 function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[]): SiteRoute | undefined {
   const { scheme, path, match, when } = entry.route
   const other = all.find(
@@ -45,7 +45,7 @@ function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[
   return { ...route, canary: { percent, backend: backendOf(other) } }
 }
 
-/** The proxy's table has little room. The hash keeps the names of two long routes apart. */
+/** Shortens the URL, because the proxy's table has little space. The hash keeps two long URLs distinct. */
 export function shortUrl(route: Route): string {
   const url = routeUrl(route)
   if (url.length <= MAX_URL) return url

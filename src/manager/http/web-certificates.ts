@@ -1,6 +1,6 @@
-// Creates the keys and certificates for HTTPS that need no ACME server. They have a root of their own, which no node
-// and no API trusts. Whoever can set a label chooses the names in these certificates, and every proxy has their keys:
-// under the cluster's root, the host "swarm-manager" would pass as a manager.
+// Creates the keys and certificates for HTTPS that need no ACME server. They have a root of their own, which no node and no API trusts.
+// Anyone who can set a label chooses the names in these certificates, and every proxy has their keys. If the cluster's root signed them, a
+// certificate for the host "swarm-manager" could impersonate a manager.
 
 import { createHash, createPublicKey } from 'node:crypto'
 import type { Certificate } from '../../api/objects.ts'
@@ -56,7 +56,7 @@ export function isNotValidYet({ issuer, expiresMs }: Certificate, nowMs: number)
   return issuer === '' && nowMs < expiresMs - HOST_LIFE_MS - BACKDATE_MS
 }
 
-/** At two thirds of the life, or a little earlier, so that certificates of one day are not all renewed at once. */
+/** Renews at two thirds of the lifetime, with some jitter, so that certificates issued together are not all renewed at once. */
 export function renewalMs(issuedMs: number, expiresMs: number, random: Random): number {
   return Math.floor(issuedMs + (expiresMs - issuedMs) * (2 / 3 - random.float() / 50))
 }
