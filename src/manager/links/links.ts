@@ -1,4 +1,4 @@
-// Chooses the way of a transfer's bytes: a link between its two nodes, or else a detour through the leader.
+// Chooses the path for a transfer: a direct link between its two nodes, or else a detour through the leader.
 
 import { isIPv6 } from 'node:net'
 import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
@@ -13,13 +13,13 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { MAX_MESSAGE_LENGTH, type NodeCommands, type OpenCommand } from './node-commands.ts'
 
-/** A failure that has cost time is not risked again for this long. */
+/** After a link has timed out or broken, the pair of nodes uses the detour for this long. */
 const AVOID_MS = 600_000
 const MAX_DETOURS = 1_000
-/** The way through the leader would fail too. */
+/** With these errors, the detour through the leader would fail too. */
 const NODE_FAILURES: ReadonlySet<string> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
 
-/** `link` is for the commands that use the link. `detour` says why there is none. */
+/** `link` is the id that commands use for the link. `detour` is the reason why there is no link. */
 export type Way =
   | { readonly link: string; readonly detour?: undefined }
   | { readonly link?: undefined; readonly detour: string }
@@ -58,7 +58,7 @@ export class Links {
   }
 
   /**
-   * Runs `work` once the way is known. A link ends with `work`.
+   * Runs `work` once the path is chosen. A link ends with `work`.
    * @throws {CodedError} STREAM_LOST if the link fails; `work` is aborted then, and the next attempt takes the detour
    */
   async during<T>(nodeIds: readonly [string, string], signal: AbortSignal, work: Work<T>): Promise<T> {
@@ -87,7 +87,7 @@ export class Links {
     try {
       return await work({ detour: detour.reason }, signal)
     } finally {
-      // Otherwise a long move would wait for the port again, just when its tasks have stopped.
+      // Extend the time by the transfer's duration, or a long move would retry the link just when its tasks have stopped.
       detour.avoidUntilMs += clock.nowMs() - startMs
     }
   }
@@ -121,7 +121,7 @@ export class Links {
     return detour
   }
 
-  /** A failure says nothing about another port, or about a node that has restarted or moved. */
+  /** A recorded failure applies only while this value is unchanged: the same port, and no node has restarted or changed its address. */
   #circumstances(nodeIds: readonly string[]): string {
     const nodes = nodeIds.toSorted().map((id) => this.#options.view.get('node', id))
     return [this.#port(), ...nodes.flatMap((node) => [node?.status.address, node?.readySince])].join()
@@ -166,9 +166,9 @@ function keyOf(nodeIds: readonly string[]): string {
   return nodeIds.toSorted().join()
 }
 
-// The leader's side of the notes that make a link (api/links/commands.ts).
+// The leader's side of the messages that set up a link (api/links/commands.ts).
 
-/** The code of the error if a node has waited for the other one in vain. */
+/** Error code for a node that timed out waiting for the other node. */
 const NO_CONNECTION = 'LINK_UNREACHABLE'
 
 export interface End {
@@ -192,7 +192,7 @@ async function connectEnds(ends: readonly [End, End], port: number): Promise<voi
   })
   for (const [at, { command }] of ends.entries())
     command.tunnel.sendNote({ kind: 'use', end: at === dialer ? 'dialed' : 'accepted' })
-  // A node that still dials gives up now, and says so first.
+  // A node that is still dialing gives up now, and reports `dialed` before `linked`.
   await Promise.all(ends.map(({ command }, at) => dials[at]!.then(() => command.expect('linked'))))
 }
 
@@ -202,12 +202,12 @@ function problemOf({ node }: End, { problem }: { readonly problem: unknown }): s
     : `on ${node.description.Hostname ?? node.id}, ${String(problem).slice(0, MAX_MESSAGE_LENGTH)}`
 }
 
-// Notices a link that has stopped, although both nodes still reach the leader. TCP would take a quarter of an hour. A ping would not do:
-// it waits behind the data of a slow reader, and passes where only large packets are lost.
+// Detects a stalled link while both nodes still reach the leader. TCP would take 15 minutes to notice. A ping would not work: it queues
+// behind the data of a slow reader, and it gets through where only large packets are lost.
 
 /**
- * Reports are counted and not seconds, so a node or leader that stands still is not held against the link. They take less than a copy's
- * default pause, or the copy would fail as too slow.
+ * Counts reports instead of seconds, so that a stalled node or leader is not mistaken for a stalled link. The reports must take less time
+ * than a copy's default pause, or the copy would fail as too slow.
  */
 const STALLED_REPORTS = 3
 
@@ -215,7 +215,7 @@ class LinkWatch {
   readonly #flows: [Flow | undefined, Flow | undefined] = [undefined, undefined]
   readonly #starved: [number, number] = [0, 0]
 
-  /** Whether this end has long waited in vain for bytes that the other end has sent. */
+  /** Whether this end has waited too long for bytes that the other end has sent. */
   isStalledAfter(end: 0 | 1, flow: Flow): boolean {
     const isOwed = (this.#flows[1 - end]?.sentBytes ?? 0) > flow.receivedBytes
     const isStarved = isOwed && flow.isDrained && flow.receivedBytes === this.#flows[end]?.receivedBytes

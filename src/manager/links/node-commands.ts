@@ -1,4 +1,4 @@
-// The leader's side of commands (api/node-command.ts).
+// Sends commands from the leader to nodes (api/node-command.ts).
 
 import type { CommandNote, NodeCommand } from '../../api/node-command.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
@@ -11,7 +11,7 @@ export const MAX_MESSAGE_LENGTH = 1_000
 
 export interface OpenCommand {
   readonly tunnel: Tunnel
-  /** Waits for the node's next note, which must be of this kind. @throws {CodedError} the node's error; STREAM_LOST */
+  /** Waits for the node's next message, which must be of this kind. @throws {CodedError} the node's error; STREAM_LOST */
   expect<K extends CommandNote['kind']>(
     kind: K,
     onProgress?: (progress: Progress) => void,
@@ -27,12 +27,12 @@ export class NodeCommands {
     this.#clock = clock
   }
 
-  /** Gives a command and returns its result, which the caller has to check. */
+  /** Sends a command and returns its result, which the caller must validate. */
   call(nodeId: string, command: NodeCommand, signal: AbortSignal): Promise<unknown> {
     return this.during(nodeId, command, signal, async (open) => (await open.expect('done')).result)
   }
 
-  /** Gives a command, which the node aborts as soon as `talk` has ended or `signal` aborts. */
+  /** Sends a command, which the node aborts as soon as `talk` has ended or `signal` aborts. */
   async during<T>(
     nodeId: string,
     command: NodeCommand,
