@@ -10,9 +10,9 @@ export interface ReconcileContext {
   /** wall time in milliseconds, not monotonic time, because controllers store times that the next leader must understand */
   readonly nowMs: number
   readonly random: Random
-  /** when this manager did not run; see `endOfWatch` */
+  /** periods in which this manager's process did not run; see `endOfWatch` */
   readonly stalls?: readonly Stall[]
-  /** wall time since which this manager leads and its clock has not been set; see `startOfWatch` */
+  /** wall time since which this manager has led without a clock change; see `startOfWatch` */
   readonly steadySinceMs?: number | undefined
 }
 

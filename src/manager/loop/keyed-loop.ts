@@ -58,7 +58,7 @@ export class KeyedLoop {
   readonly name: string
   readonly #options: KeyedLoopOptions
   readonly #queue = new Set<string>()
-  /** the queued keys that come next, the first one last; sorting the whole queue for each slice would take longer than the slice */
+  /** the next queued keys, in reverse order; cached because sorting the whole queue for each slice would take longer than the slice */
   #round: string[] = []
   readonly #inFlight = new Set<string>()
   /** keys that a new event concerned while their proposals were unanswered; they are reconciled again after the answers */

@@ -1,4 +1,4 @@
-// What every loop of the leader is given.
+// The dependencies of every loop of the leader.
 
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'

@@ -4,7 +4,7 @@
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import type { ReconcileContext } from './controller.ts'
 
-/** A time limit that ended so long before this leader's clock began to run was watched by nobody, or one of the clocks is wrong. */
+/** A time limit that expired this long before `steadySinceMs` is not trusted: no leader was watching it, or a clock is wrong. */
 const UNWATCHED_MS = 3_600_000
 /** After a long stall of the leader, workers need up to this time to connect again and report. */
 const CATCH_UP_MS = 10_000
@@ -14,12 +14,12 @@ export function isFromTheFuture(storedMs: number, nowMs: number): boolean {
   return storedMs > nowMs + CLOCKS_DIFFER_MS
 }
 
-/** The time since `storedMs`; Infinity if that is in the future, so that nothing stays recent until then. */
+/** The time since `storedMs`; Infinity if that is in the future, so that a misdated event does not count as recent. */
 export function ageMs(storedMs: number, nowMs: number): number {
   return isFromTheFuture(storedMs, nowMs) ? Infinity : nowMs - storedMs
 }
 
-/** When a time limit begins that was stored with `storedMs`: a wrong clock must not end it, because its end kills or replaces something. */
+/** The start of a time limit stored as `storedMs`. A wrong clock restarts the limit, because its expiry kills or replaces something. */
 export function startOfWatch(
   storedMs: number,
   durationMs: number,
@@ -36,8 +36,8 @@ export function endOfWait(storedMs: number, durationMs: number, nowMs: number): 
 }
 
 /**
- * Like `endOfWait`, for a time in which a node or task has to do something, or in which the leader watches it. The leader saw nothing
- * during its own stalls, so they do not count.
+ * Like `endOfWait`, for a time limit in which a node or task must act, or in which the leader monitors it. The leader's own stalls do not
+ * count toward the limit, because it could observe nothing during them.
  */
 export function endOfWatch(
   givenMs: number,
