@@ -20,7 +20,7 @@ export class AccessConversion implements Controller {
     return objectKind === 'cluster' ? this.start(view) : []
   }
 
-  /** A label goes in the transaction that creates its user, so that the access is never interrupted. */
+  /** A label is removed in the same transaction that creates its user, so that access is never interrupted. */
   reconcile(view: StoreView, _key: string, { nowMs, random }: ReconcileContext): Decision {
     const cluster = view.cluster()
     const due = new Set(dueLabels(view).slice(0, USERS_AT_ONCE))

@@ -1,4 +1,4 @@
-// A manager with damaged state gives that state up only when the other managers have a leader without it, who can send it a new copy.
+// A manager discards its damaged state only once the other managers have a leader, which can send it a new copy.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { poll } from '../../lib/async/poll.ts'

@@ -1,11 +1,11 @@
-// What a manager with damaged Raft state tells its users. It names only commands that work in its situation, the harmless ones first.
+// The advice that a manager with damaged Raft state gives. It lists only commands that work in its situation, the safest first.
 
 export interface ManagerDamage {
   /** what is wrong, without a full stop */
   readonly reason: string
   /** the swarm directory under the data root */
   readonly directory: string
-  /** `exhausted`: this manager has got a new copy too often */
+  /** `exhausted`: this manager has replaced its state with a new copy too often */
   readonly others: 'none' | 'awaited' | 'exhausted'
   /** whether `--force-new-cluster` finds a state to start from */
   readonly canSalvage: boolean

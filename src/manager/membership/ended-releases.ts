@@ -1,5 +1,5 @@
 // After a restore or a forced cluster, the store may not know which migrations of an open release have run, so the release ends. A failed
-// release would go on when its service recovers, so it ends too if it has steps left.
+// release would continue when its service recovers, so it ends too if it has steps left.
 
 import { formatTime } from '../../lib/time/clock.ts'
 import { packChanges } from '../loop/pack-changes.ts'
@@ -12,7 +12,7 @@ export function endedReleases(store: StoreView, wallMs: number, why: string): re
     return state === 'running' || (state === 'failed' && hasStepsLeft && store.releasesOf(stack).at(-1)?.id === id)
   })
   const ids = new Set(open.map(({ id }) => id))
-  // A step that may be running goes on to its end.
+  // Keep the job of a step that may be running, so that it can finish.
   const hooks = store
     .list('service')
     .filter(

@@ -48,7 +48,7 @@ export class FeatureLevel implements Controller {
     const featureLevel = raisedFeatureLevel(cluster, view.managers())
     if (featureLevel === undefined) return NOTHING
     const object = { ...cluster, featureLevel }
-    // An older manager may be joining or returning at this moment.
+    // Check the managers' versions, because an older manager may be joining or returning right now.
     const managers = view.managers().filter(({ role, manager }) => role === 'manager' || manager)
     return {
       transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }, ...managers.map(unchanged)]],

@@ -46,8 +46,8 @@ export function forcedChanges(
 }
 
 /**
- * As in Docker, only the settings that are not empty in the request replace the stored settings. Labels are merged by key, because each
- * of them may be a setting or an access.
+ * As in Docker, only the settings that are not empty in the request replace the stored settings. Labels are merged by key, because each of
+ * them may be a setting or grant access.
  */
 function mergedSpec(current: SwarmSpec, given: SwarmSpec): SwarmSpec {
   const { Orchestration, Raft, Dispatcher, CAConfig, TaskDefaults, EncryptionConfig, Labels } = given

@@ -1,5 +1,5 @@
-// A restore or a forced cluster goes on from a state that may be older than the disks. So nothing that the old state had begun with data
-// continues, and tasks wait until the nodes have said what they have (volumes/history.ts).
+// A restored or forced cluster continues from a state that may be older than the nodes' disks. So all unfinished operations on volumes are
+// cancelled, and tasks wait until the nodes have reported their data (volumes/history.ts).
 
 import { compareTaskStates } from '../../api/spec.ts'
 import { schedulesAfterRestore } from '../cron/after-restore.ts'

@@ -127,13 +127,13 @@ function awaiting(store: Store, { host, wallMs, awaitNodesMs }: RestoreOptions, 
   )
 }
 
-/** A migration that the backup shows as unfinished may have run since, and newer ones after it. */
+/** Keeps migrations from running again: one that the backup shows as unfinished may have run since, followed by newer ones. */
 function idleMigrations(store: Store): readonly Transaction[] {
   const migrations = store.list('service').filter((service) => isMigration(store, service))
   const unstarted = migrations.flatMap(({ id }) => store.tasksOfService(id).filter(isStarting))
   const objects = [
     ...migrations.map(withoutRun),
-    // No worker would report the end of a task that none has got.
+    // Remove a task that no worker has received, because no worker would report its end.
     ...unstarted.map((task): Task => ({ ...task, desiredState: mayRun(task) ? 'shutdown' : 'remove' })),
   ]
   return packChanges(
