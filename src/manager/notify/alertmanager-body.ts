@@ -1,5 +1,5 @@
-// A message in version 4 of the format of Alertmanager's webhook. All alerts of a cluster are one group. As with Alertmanager, each
-// message has all that fire, and those that were resolved since the last one.
+// Builds a message in version 4 of Alertmanager's webhook format. All alerts of a cluster form one group. As in Alertmanager, each message
+// lists all firing alerts, and those that were resolved since the previous message.
 
 import type { ChannelSettings } from '../../api/notify/records.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -34,7 +34,7 @@ const NO_END = '0001-01-01T00:00:00Z'
 
 export function alertmanagerBody({ name, clusterName }: ChannelSettings, message: Message): AlertmanagerBody {
   const alerts = message.alerts.map((alert) => alertOf(clusterName, alert))
-  // A test is a group of its own, so that its end closes no real incident.
+  // A test gets its own group, so that resolving it does not close a real incident.
   const groupLabels = { ...(message.kind === 'test' && { alertname: 'Test' }), cluster: clusterName }
   const pairs = Object.entries(groupLabels).map(([label, value]) => `${label}="${value}"`)
   return {

@@ -1,4 +1,4 @@
-// Changes a stored channel, for the notifier and for requests.
+// Updates a stored channel. Both the notifier and API requests use this.
 
 import type { ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'

@@ -1,4 +1,4 @@
-// The HTTP request that each type of receiver expects. What users have written stays text in all of them.
+// Builds the HTTP request for each type of receiver. Text from users is never interpreted as markup.
 
 import { unescape as percentDecoded } from 'node:querystring'
 import type { ChannelSettings } from '../../api/notify/records.ts'
@@ -10,11 +10,11 @@ import type { ChannelRequest } from './sender.ts'
 
 type Content = Pick<ChannelRequest, 'headers' | 'body'>
 
-/** A text object has up to 3,000 characters. */
+/** A Slack text object has up to 3,000 characters. */
 const SLACK_BYTES = 3_000
-/** `content` has up to 2,000 characters, the title among them. */
+/** Discord's `content` has up to 2,000 characters, including the title. */
 const DISCORD_BYTES = 1_700
-/** From 4,096 bytes on, ntfy makes an attachment of a message. */
+/** ntfy turns a message of 4,096 bytes or more into an attachment. */
 const NTFY_BYTES = 4_000
 const DISCORD_SUPPRESS_EMBEDS = 4
 const NTFY_STYLES = {
@@ -29,7 +29,7 @@ export function channelRequest(channel: ChannelSettings, message?: Message): Cha
   const authorization = authorizationOf(channel, url)
   url.username = ''
   url.password = ''
-  // Without it, Discord answers before it has stored the message, and hides errors.
+  // Without `wait`, Discord answers before it has stored the message, and does not report errors.
   if (channel.type === 'discord') url.searchParams.set('wait', 'true')
   const content = message && contentOf(channel, message)
   return {
@@ -47,7 +47,7 @@ function authorizationOf({ type }: ChannelSettings, { username, password }: URL)
 }
 
 function contentOf(channel: ChannelSettings, message: Message): Content | undefined {
-  // Only the cluster's name comes from a user, and it has only letters, digits, "_", "." and "-".
+  // The title needs no escaping: only the cluster's name comes from a user, and it has only letters, digits, "_", "." and "-".
   const title = chatTitle(channel.clusterName, message)
   switch (channel.type) {
     case 'heartbeat':
@@ -70,7 +70,7 @@ function json(body: object): Content {
   return { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
 }
 
-/** Slack finds no markup, mention or link in `plain_text`. The outer `text` is for the notification on a phone. */
+/** Slack interprets no markup, mention or link in `plain_text`. The outer `text` is for push notifications. */
 function slackBody(title: string, message: Message): object {
   const entities = (text: string): string =>
     text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')

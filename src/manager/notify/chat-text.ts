@@ -1,4 +1,4 @@
-// A message as plain text for people.
+// Formats a message as plain text for chats.
 
 import type { Severity } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
@@ -20,7 +20,7 @@ export function chatTitle(clusterName: string, { kind, alerts, leftOut }: Messag
   return `${clusterName}: ${parts.join(', ')}`
 }
 
-/** undefined if the message only tells of ends */
+/** undefined if the message only reports resolved problems */
 export function worstNews(message: Message): Severity | undefined {
   const open = listed(message).filter(({ state }) => state !== 'ended')
   return open.some(({ severity }) => severity === 'critical') ? 'critical' : open[0]?.severity
@@ -28,7 +28,7 @@ export function worstNews(message: Message): Severity | undefined {
 
 /**
  * Gives causes and advice if all of them fit. Otherwise it has one line for each alert, and counts those that do not fit.
- * @param escaped makes a text harmless for the receiver
+ * @param escaped escapes a text for the receiver
  */
 export function chatText(message: Message, maxBytes: number, escaped = (text: string): string => text): string {
   const alerts = listed(message)

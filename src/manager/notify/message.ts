@@ -1,4 +1,4 @@
-// What a channel's next message says, in no receiver's format yet, and what the channel knows once it is delivered.
+// The content of a channel's next message, independent of the receiver's format, and the channel's state after its delivery.
 
 import type { Alert, ChannelRecord, ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
@@ -19,11 +19,11 @@ export interface DescribedAlert extends Alert {
 }
 
 export interface Message {
-  /** `news`: the alerts that are new or have ended matter; `reminder`: all do */
+  /** `news` is about the new and resolved alerts; `reminder` is about all alerts */
   readonly kind: 'news' | 'reminder' | 'test'
-  /** all of the channel, critical ones first */
+  /** all alerts of the channel, critical ones first */
   readonly alerts: readonly DescribedAlert[]
-  /** problems for which the channel has no room */
+  /** number of problems beyond the channel's limit of alerts */
   readonly leftOut: number
 }
 
@@ -43,7 +43,7 @@ export function dueMessage(channel: Channel, watch: ProblemWatch, wallMs: number
   }
 }
 
-/** The chat of some stacks learns as little about the others as their users do. */
+/** A channel that is limited to some stacks sees no more of other stacks than a viewer of those stacks would. */
 export function redactedMessage(view: StoreView, { stacks }: Channel, message: Message): Message {
   if (stacks.length === 0) return message
   const shown = (cause: string): string => redactNames(view, { role: 'viewer', stacks }, cause)
@@ -60,7 +60,7 @@ export function afterDelivery(channel: ChannelRecord, { kind }: Message, wallMs:
   }
 }
 
-/** A webhook also gets the end of the test, so that it leaves no open incident. */
+/** A webhook also gets a message that resolves the test alert, so that no incident stays open. */
 export function testMessages({ name, type }: Channel, wallMs: number): readonly Message[] {
   const alert: DescribedAlert = {
     id: alertId(`test/${name}`),
@@ -90,7 +90,7 @@ function described(alert: Alert, watch: ProblemWatch): DescribedAlert {
     summary: clipped(Summary, TEXT_BYTES),
     cause: clipped(Cause, TEXT_BYTES),
     advice: clipped(Advice, TEXT_BYTES),
-    // A part of a command could do harm.
+    // A truncated command could do harm, so leave it out.
     command: clipped(Command, TEXT_BYTES) === Command ? Command : '',
   }
 }

@@ -1,4 +1,4 @@
-// Decides what a channel is told: which problems become alerts, and which alerts end.
+// Decides what to report to a channel: which problems become alerts, and which alerts are resolved.
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Alert } from '../../api/notify/records.ts'
@@ -8,13 +8,13 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { clipped } from './clipped.ts'
 import { type LastingProblem, type ProblemWatch, SETTLE_MS } from './problem-watch.ts'
 
-/** News waits this long for other news of the same cause. */
+/** A change waits this long, so that changes with the same cause are sent in one message. */
 const GATHER_MS = 5_000
-/** With these, the most alerts that a channel may have fit into one transaction. */
+/** With these limits, a channel with the maximum number of alerts fits into one transaction. */
 const NAME_BYTES = 128
 const SUMMARY_BYTES = 300
 
-/** Returns the channel's alerts with the news; undefined while there is none. */
+/** Returns the channel's updated alerts; undefined if no change is due. */
 export function nextAlerts(channel: Channel, watch: ProblemWatch, wallMs: number): readonly Alert[] | undefined {
   const alerts = new Map(channel.alerts.map((alert) => [alert.id, alert]))
   let isDue = false
@@ -33,14 +33,14 @@ export function nextAlerts(channel: Channel, watch: ProblemWatch, wallMs: number
   return isDue ? [...alerts.values()] : undefined
 }
 
-/** What a channel notes while it waits for its turn, so that a problem that ends meanwhile is still told; undefined if nothing began. */
+/** Adds only the new alerts; undefined if there are none. A rate-limited channel stores them, so that it can report them later. */
 export function withBeginnings({ alerts }: Channel, news: readonly Alert[]): readonly Alert[] | undefined {
   const known = new Set(alerts.map(({ id }) => id))
   const begun = news.filter(({ id }) => !known.has(id))
   return begun.length > 0 ? [...alerts, ...begun] : undefined
 }
 
-/** The lasting problems that pass the channel's filters. Its own failure does not: that message could only arrive when it is over. */
+/** The lasting problems that pass the channel's filters, except its own failure, which it could report only after recovering. */
 export function problemsOf({ id, stacks, severity }: Channel, watch: ProblemWatch): readonly LastingProblem[] {
   return watch
     .lasting()

@@ -1,5 +1,5 @@
-// The leader's loop that tells channels about problems, and sends heartbeats. It stores news before it sends it, and the delivery
-// afterwards. So the next leader repeats only a message that was under way, and knows of every problem that a receiver may have heard of.
+// The leader's loop that notifies channels of problems and sends heartbeats. It stores alerts before sending them, and the delivery
+// afterwards. So the next leader repeats at most a message that was in flight, and knows every problem that may have been reported.
 
 import { type ChannelState, isMuted } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
@@ -26,9 +26,9 @@ export interface NotifierOptions extends Omit<LoopOptions, 'random'> {
 }
 
 const LOOK_MS = 5_000
-/** Some problems begin and end without a change of the store. */
+/** Maximum age of the cached problem list, because some problems begin and end without a change in the store. */
 const OLDEST_LIST_MS = 30_000
-/** For this long at most, a new leader ends no problem while it has not heard from all nodes. */
+/** A new leader resolves no problem until it has heard from all nodes, or until this time has passed. */
 const LEARNING_MS = 600_000
 const STORE_RETRY_MS = 1_000
 
@@ -70,7 +70,7 @@ export class Notifier {
     }
   }
 
-  /** Returns the time until the next look. */
+  /** Returns the time until it should be called again. */
   #look(scope: Scope): number {
     const { view } = this.#options
     const channels = view.list('channel')
@@ -92,7 +92,7 @@ export class Notifier {
       if (this.#list?.index !== view.index || nowMs - this.#list.atMs >= OLDEST_LIST_MS || this.#watch.isSettling)
         this.#list = { index: view.index, atMs: nowMs, problems: await problems() }
     } catch (error) {
-      // Every leader would meet the same state, so stopping would end all managers in turn.
+      // Only log the error: every leader would fail on the same state, so throwing would stop all managers in turn.
       log.error({ err: error }, 'could not list the problems for notifications')
       return
     }
@@ -143,7 +143,7 @@ export class Notifier {
     return waitMs(channel, clock.nowMs() - (this.#attemptsMs.get(channel.id) ?? -Infinity), clock.wallMs())
   }
 
-  /** Tries for as long as this manager leads: without the record of a delivery, the message would go out again. */
+  /** Retries as long as this manager leads: if a delivery is not recorded, the message would be sent again. */
   async #store(id: string, change: (channel: Channel) => Partial<ChannelState>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {

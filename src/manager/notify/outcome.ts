@@ -33,7 +33,7 @@ export function waitMs({ type, periodMs, outcome }: Channel, sinceAttemptMs: num
   const { failures = 0, retryAtMs = 0 } = outcome ?? {}
   const retryMs = backoffMs(RETRY_MS, failures - 1)
   const pauseMs = failures === 0 ? periodMs : type === 'heartbeat' ? Math.min(periodMs, retryMs) : retryMs
-  // A longer time comes from a clock that was wrong.
+  // Ignore a longer wait, which can only come from a wrong clock.
   const askedMs = retryAtMs - wallMs > LONGEST_RETRY_AFTER_MS ? 0 : retryAtMs - wallMs
   return Math.max(0, pauseMs - sinceAttemptMs, askedMs)
 }

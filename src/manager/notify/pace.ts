@@ -1,5 +1,5 @@
-// Bounds the messages of a channel: ten in a row, then one in each interval. The whole state is one stored time, by which the channel
-// has its full burst again (the generic cell rate algorithm).
+// Rate-limits a channel: a burst of ten messages, then one per interval. The only state is the stored time at which the full burst is
+// available again (the generic cell rate algorithm).
 
 import type { Alert, ChannelRecord } from '../../api/notify/records.ts'
 
@@ -7,21 +7,21 @@ type Paced = Pick<ChannelRecord, 'type' | 'paceMs'>
 
 interface Pace {
   readonly intervalMs: number
-  /** How many urgent messages beyond the burst are allowed, and made up for later. undefined: any number, and none is made up for. */
+  /** How many urgent messages may exceed the burst; they delay later messages. undefined: any number, without delaying later ones. */
   readonly reserve?: number
 }
 
 const URGENT_INTERVAL_MS = 60_000
 const BURST = 10
 const USUAL: Pace = { intervalMs: 300_000 }
-/** ntfy.sh takes 250 messages a day, and then refuses even the most urgent one. This pace gives at most 221. */
+/** ntfy.sh accepts 250 messages a day, and then refuses even urgent ones. This rate allows at most 221. */
 const NTFY: Pace = { intervalMs: 420_000, reserve: 5 }
 
 export function hasTurn(channel: Paced, wallMs: number): boolean {
   return debtMs(channel, wallMs) <= (BURST - 1) * paceOf(channel).intervalMs
 }
 
-/** A new critical problem needs no turn, only a minute since the last message. */
+/** A new critical problem bypasses the rate limit, if a minute has passed since the last message. */
 export function isUrgent(
   channel: Paced & Pick<ChannelRecord, 'outcome'>,
   alerts: readonly Alert[],
@@ -38,7 +38,7 @@ export function afterMessage(channel: Paced, wallMs: number): number {
   return wallMs + Math.min(debtMs(channel, wallMs) + intervalMs, (BURST + reserve) * intervalMs)
 }
 
-/** A much greater debt comes from a clock that was wrong, and must not silence the channel until that time. */
+/** How far the channel is ahead of its rate. An impossibly large value comes from a wrong clock, and must not silence the channel. */
 function debtMs(channel: Paced, wallMs: number): number {
   const { intervalMs, reserve = 0 } = paceOf(channel)
   const debt = Math.max(0, channel.paceMs - wallMs)

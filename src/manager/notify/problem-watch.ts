@@ -1,25 +1,25 @@
-// Steadies the list of problems: it hides short problems and short recoveries. It lives in the leader's memory. A new leader begins
-// anew, which delays messages by half a minute and repeats none, because the store says what was told.
+// Debounces the list of problems: hides short problems and short recoveries. The state is in the leader's memory. A new leader starts over,
+// which delays messages by half a minute but repeats none, because the store records what was reported.
 
 import { createHash } from 'node:crypto'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 
-/** How long a problem must last before it is told, and be gone before its end is told. */
+/** How long a problem must last before it is reported, and how long it must be gone before it is reported as resolved. */
 export const SETTLE_MS = 30_000
-/** A problem that returns must be gone twice as long each time. */
+/** Each time a problem returns, it must stay away twice as long before it counts as resolved. */
 const CALM_MS = { first: SETTLE_MS, max: 16 * 60_000 }
-/** After this time without it, a problem's returns are forgotten. */
+/** After a problem has been gone for this long, its count of returns is forgotten. */
 const MEMORY_MS = 3_600_000
-/** A leader that has hardly looked, because it stood still, knows nothing about the time between. */
+/** Maximum time counted between two observations: a leader that was stalled does not know what happened meanwhile. */
 const LONGEST_STEP_MS = 10_000
 
 interface SeenProblem {
   readonly problem: ProblemJson
   readonly wasCritical: boolean
-  /** the sum of the times for which it was seen */
+  /** the total time for which the problem was present */
   readonly seenMs: number
-  /** undefined while it is there */
+  /** how long the problem has been gone; undefined while it is present */
   readonly goneMs: number | undefined
   readonly returns: number
 }
@@ -27,7 +27,7 @@ interface SeenProblem {
 export interface LastingProblem {
   readonly id: string
   readonly problem: ProblemJson
-  /** since it has settled */
+  /** time since the problem had lasted for SETTLE_MS */
   readonly forMs: number
 }
 
@@ -65,7 +65,7 @@ export class ProblemWatch {
     this.#seen = next
   }
 
-  /** Whether a problem is about to be told, so that the next list must be a fresh one. */
+  /** Whether a problem is about to be reported, in which case the next list must not come from the cache. */
   get isSettling(): boolean {
     return [...this.#seen.values()].some(({ seenMs, goneMs }) => goneMs === undefined && seenMs < 2 * SETTLE_MS)
   }
@@ -102,7 +102,7 @@ function seenAgain(before: SeenProblem | undefined, problem: ProblemJson, stepMs
   const hasSettled = before.seenMs >= SETTLE_MS
   if ((before.goneMs ?? 0) >= (hasSettled ? calmMs(before) : SETTLE_MS))
     return { ...fresh, returns: before.returns + Number(hasSettled) }
-  // A warning that turns critical is news, and settles as news does.
+  // A warning that turns critical is treated as a new problem, and must last for SETTLE_MS again.
   if (isCritical && !before.wasCritical) return fresh
   return { ...before, problem, goneMs: undefined, seenMs: before.seenMs + (before.goneMs === undefined ? stepMs : 0) }
 }

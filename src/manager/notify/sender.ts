@@ -1,4 +1,4 @@
-// How a request reaches the receiver of a channel. The daemon speaks HTTP; the simulator has a receiver of its own.
+// The interface for sending a request to a channel's receiver. The daemon uses HTTP; the simulator has its own receiver.
 
 export interface ChannelRequest {
   readonly method: 'GET' | 'POST'
@@ -10,7 +10,7 @@ export interface ChannelRequest {
 
 export type SendResult =
   | { readonly kind: 'delivered' }
-  /** `error` is stored, logged and shown, so it has no part of the address. `retryAfterMs` is 0 unless the receiver has named a time. */
+  /** `error` is stored, logged and shown, so it must not contain the address. `retryAfterMs` is 0 unless the receiver has named a time. */
   | { readonly kind: 'failed'; readonly error: string; readonly retryAfterMs: number }
 
 /** Never rejects, and ends within a time limit or when the signal aborts. */
