@@ -1,5 +1,5 @@
-// Decides on which TCP ports a new task should listen before it gets traffic: those of the task that it replaces. The predecessor may be
-// on another node and may be forgotten soon, so the new task carries them.
+// Decides on which TCP ports a new task should listen before it gets traffic: those of the task that it replaces. The predecessor may be on
+// another node and may be removed soon, so the ports are stored in the new task.
 
 import { targetPorts } from '../../api/listening.ts'
 import type { Service, Task, TaskOrigin } from '../../api/objects.ts'
@@ -11,15 +11,15 @@ import { isJob } from '../tasks/service-settings.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 import type { ServiceTies } from './service-ties.ts'
 
-/** Tasks that are known to listen. `moved` and `bySlot` run the service's present program. */
+/** Tasks that are known to listen. Those in `moved` and `bySlot` have the service's current container spec. */
 interface Listeners {
   readonly running: Task | undefined
-  /** It listens, but not where its predecessor did. */
+  /** a task that listens, but not on its predecessor's ports */
   readonly moved: Task | undefined
   readonly bySlot: ReadonlyMap<string, Task | undefined>
 }
 
-/** For the new tasks of one service in one pass. */
+/** An instance serves the new tasks of one service in one reconciliation. */
 export class AwaitedPorts {
   readonly #view: StoreView
   readonly #service: Service
@@ -42,13 +42,14 @@ export class AwaitedPorts {
     return ports ? { awaitedPorts: this.#followingSpec(model, ports) } : {}
   }
 
-  /** The task that tells best where the new one will listen. */
+  /** The task whose ports best predict where the new task will listen. */
   #modelFor(predecessor: Task | undefined): Task | undefined {
     const { running, moved, bySlot } = this.#survey()
-    // An added replica joins a service under load too.
+    // An added replica has no predecessor, but must not get traffic too early either.
     if (!predecessor) return running
     if (this.#hasSameProgram(predecessor)) return predecessor
-    // A rollback returns to a program that the slot knows. And once a task has waited in vain, the other slots need not do so.
+    // After a rollback, an earlier task of the slot shows the ports. And once a task has waited for the wrong ports, other slots use its
+    // actual ports.
     return bySlot.get(slotKey(predecessor)) ?? moved ?? predecessor
   }
 
@@ -72,7 +73,7 @@ export class AwaitedPorts {
     return isSame
   }
 
-  /** If the spec names another port in place of one of these, the program is expected there. */
+  /** If the new spec replaces one of these ports by another, the task is expected to listen on the new port. */
   #followingSpec(model: Task, ports: readonly number[]): readonly number[] {
     const { spec, specVersion } = this.#service
     if (model.specVersion === specVersion) return ports
@@ -89,7 +90,10 @@ export class AwaitedPorts {
   }
 }
 
-/** A task that has never counted as running passes on what it has waited for. One that has never listened passes on the published ports. */
+/**
+ * The ports that the task's successor should wait for. A task that never counted as running passes on the ports that it waited for. A task
+ * that never listened passes on only those of them that are published.
+ */
 function portsOf({ status, awaitedPorts, endpoint }: Task): readonly number[] | undefined {
   const { state, listeningPorts, container } = status
   if (listeningPorts?.length === 0) return targetPorts(endpoint?.spec).filter((port) => awaitedPorts?.includes(port))

@@ -55,7 +55,7 @@ function isPlaced(task: Task): boolean {
   return isLive(task) && compareTaskStates(task.status.state, 'assigned') >= 0 && !hasEnded(task)
 }
 
-/** Whether only an update has made the node unfit. The updater then replaces the task in its turn. */
+/** Whether the node violates only constraints that an update has added. The updater then replaces the task at its own pace. */
 function awaitsUpdate(view: StoreView, task: Task, node: Node): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || serviceKind(service.spec) !== 'replicated' || !isRunning(task)) return false

@@ -1,5 +1,5 @@
-// Moves the running replicas of a stop-first service off drained nodes in turns, as many at a time as its updates replace. The restart
-// supervisor has created their successors already, so that all nodes pull side by side.
+// Moves the running replicas of a stop-first service off drained nodes, as many at a time as its update parallelism allows. The restart
+// supervisor has already created their successors, so that all nodes pull the image in parallel.
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { Node, Task } from '../../api/objects.ts'
@@ -12,9 +12,9 @@ import { handOver, hasNoNode, isPrepared, preparationOf } from './handover.ts'
 import { leavesInTurn } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** A drain must end, also if the service never runs elsewhere. */
+/** A drain must end even if the service never starts on another node. */
 const DEADLINE_MS = 5 * 60_000
-/** Any task of the service may free a turn, and most of their changes wake nobody. */
+/** Polling interval: any task of the service may let the next replica move, and most task changes trigger no reconciliation. */
 const LOOK_MS = 1_000
 
 interface Move {
@@ -23,7 +23,7 @@ interface Move {
   readonly successor: Task | undefined
 }
 
-/** @returns the slots, in which those that a drain moves are busy */
+/** @returns the slots, with those that a drain is moving marked as busy */
 export function stepDrain(plan: ServicePlan, slots: readonly StandingSlot[]): readonly StandingSlot[] {
   const moves = slots.flatMap((slot): readonly Move[] => {
     const old = slot.live.find((task) => leavesInTurn(plan, slot, task))
@@ -45,18 +45,18 @@ function dueMoves(plan: ServicePlan, slots: readonly StandingSlot[], moves: read
   if (overdue.length > 0) return overdue
   const stageOf = ({ successor }: Move) => successor && preparationOf(plan, successor)
   const down = slots.filter((slot) => isComing(slot) || (slot.busy && !moves.some((move) => move.slot === slot))).length
-  // A replica that no node takes has to stop all the same, but only after those that can move.
+  // A replica that fits on no other node must still stop, but only after the replicas that can move.
   if (moves.every((move) => stageOf(move) === 'no-node')) return down === 0 ? open : []
   const turns = Math.max(0, currentUpdateSettings(plan.service).parallelism - down)
   return open.filter(({ successor }) => successor && isPrepared(plan, successor)).slice(0, turns)
 }
 
-/** Whether the slot does not serve now, and may do so without anybody's help. */
+/** Whether the slot does not serve now, but may recover without intervention. */
 function isComing({ live }: StandingSlot): boolean {
   return !live.some(serves) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
 }
 
-/** A successor that has failed, or does not take traffic. */
+/** A replacement task that is past its start. In a slot that does not serve, it has failed or takes no traffic. */
 function isNewcomer(task: Task): boolean {
   return task.origin?.kind === 'restart' && !isStarting(task)
 }
@@ -66,7 +66,7 @@ function lastMoveMs(slots: readonly StandingSlot[]): number {
   return moved.reduce((lastMs, { meta }) => Math.max(lastMs, parseTime(meta.updatedAt)), 0)
 }
 
-/** The deadline counts from the drain or from the last replica that has moved, so that it does not depend on their number. */
+/** The deadline counts from the drain or from the last completed move, so that it does not depend on the number of replicas. */
 function isOverdue(plan: ServicePlan, node: Node | undefined, movedMs: number): boolean {
   const { Labels, TaskTemplate } = plan.service.spec
   const startPeriodMs = (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6

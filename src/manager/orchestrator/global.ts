@@ -52,8 +52,8 @@ function stopAll(plan: ServicePlan, slot: Slot | undefined, desiredState: 'shutd
 }
 
 /**
- * Begins nothing on a paused node. An update may have begun to replace a task there. If the new task is starting, or the old one is
- * stopping, the replacement goes on. Otherwise the new task is stopped, and the update continues when the node is active again.
+ * Starts no new replacement on a paused node. An update may have begun to replace a task there. If the new task is starting, or the old one
+ * is stopping, the replacement goes on. Otherwise the new task is stopped, and the update continues when the node is active again.
  */
 function settlePaused(plan: ServicePlan, slot: Slot | undefined): void {
   if (!slot) return

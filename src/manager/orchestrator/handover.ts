@@ -1,6 +1,6 @@
 // Stop-first replacement of a running task, for updates, drains and rebalancing. The successor is created first, with the desired state
-// `ready`. Its node pulls the image and creates the container, and only then the old task stops. So a successor that cannot be prepared
-// costs no replica.
+// `ready`. Its node pulls the image and creates the container, and only then does the old task stop. So no replica is lost if a successor
+// cannot be prepared.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
@@ -12,7 +12,7 @@ import { startsAtMs } from '../tasks/restart-backoff.ts'
 import { hasEnded, isRunning, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** `needs-end`: the successor can only get the address or the room of the old task, so it cannot be prepared any further. */
+/** `needs-end`: the successor needs the old task's address or resources, so it cannot be prepared further until that task ends. */
 export type Preparation = 'prepared' | 'needs-end' | 'preparing' | 'no-node' | 'no-image'
 
 export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
@@ -25,13 +25,13 @@ export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
   return isCreated && !isDelayed(plan, successor) ? 'prepared' : 'preparing'
 }
 
-/** Whether the successor waits for nothing but its turn. */
+/** Whether the successor is prepared and only waits for its turn to replace the old task. */
 export function isPrepared(plan: ServicePlan, successor: Task): boolean {
   const stage = preparationOf(plan, successor)
   return stage === 'prepared' || stage === 'needs-end'
 }
 
-/** Whether the scheduler has tried in vain to place the task. */
+/** Whether the scheduler has tried to place the task and found no node. */
 export function hasNoNode({ status }: Task): boolean {
   return status.state === 'pending' && status.error !== ''
 }
@@ -45,18 +45,18 @@ export function awaitsTurn(slot: Slot, task: Task): boolean {
 export function handOver(plan: ServicePlan, old: readonly Task[], successor: Task): readonly Change[] {
   const stops = old.flatMap((task) => plan.stop(task, 'shutdown'))
   if (!isBeforeTurn(successor)) return stops
-  // The slots before this one may have shown meanwhile that the program listens elsewhere.
+  // Update the awaited ports: slots that were updated earlier may have shown that the program listens on other ports.
   return [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs), ...plan.portsFor(successor) })]
 }
 
-/** Stops a task that its slot does not need. A successor that has only waited for its turn is not worth a line in the history. */
+/** Stops a task that its slot does not need. A successor that has only waited for its turn is removed, not kept as history. */
 export function dismiss(plan: ServicePlan, task: Task): readonly Change[] {
   return plan.stop(task, isBeforeTurn(task) && !hasEnded(task) ? 'remove' : 'shutdown')
 }
 
 /**
- * Whether the task's start time is still ahead; the plan then looks again at that time. If the clock was set back after the task's
- * creation, the start time is not valid, because it may be hours away.
+ * Whether the task's start time is still ahead; the plan then schedules another pass for that time. If the clock was set back after the
+ * task's creation, the start time is not valid, because it may be hours away.
  */
 export function isDelayed(plan: ServicePlan, task: Task): boolean {
   if (task.desiredState !== 'ready' || isFromTheFuture(parseTime(task.meta.createdAt), plan.nowMs)) return false

@@ -21,7 +21,7 @@ import {
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** Returns the tasks of the current iteration, and stops the others, except a migration. Those of the last runs stay for their logs. */
+/** Returns the tasks of the current iteration, and stops all others except a migration. Tasks of recent runs are kept for their logs. */
 function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[] {
   const iteration = plan.service.jobStatus?.iteration ?? 0
   const kept = keptIterations(plan.service)
@@ -44,7 +44,7 @@ function awaitsEarlierRun(plan: ServicePlan, tasks: readonly Task[]): boolean {
   })
 }
 
-/** No task starts. One that runs may finish, because it may be a migration, unless its run was stopped or has timed out. */
+/** Starts no task. A running task may finish, because it may be a migration, unless its run was stopped or has timed out. */
 export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): void {
   const isOver = currentRun(plan.service)?.outcome !== undefined
   for (const task of currentTasks(plan, tasks).filter(isLive)) {

@@ -12,7 +12,7 @@ const MAX_DETAIL = 200
 
 export interface NewTask {
   readonly id: string
-  /** the store's index; undefined for a task that is only tried out */
+  /** the store's index; undefined for a task that is only used in a dry run */
   readonly index?: number
   readonly slot: number
   /** the node on which a global service needs the task; empty if the scheduler chooses the node */

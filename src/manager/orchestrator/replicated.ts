@@ -1,5 +1,6 @@
-// Replicated services: one slot for each replica. Scaling up fills the slots that have data, then the lowest free ones. Scaling down keeps the
-// slots with the oldest data. Of the others, it first removes slots without a running task, then slots on the nodes with the most tasks of the service.
+// Replicated services: one slot for each replica. Scaling up first fills the slots that have volume data, then the lowest free ones.
+// Scaling down keeps the slots with the oldest data. Of the others, it first removes slots without a running task, then slots on the nodes
+// with the most tasks of the service.
 
 import type { Task } from '../../api/objects.ts'
 import { standingTasks } from '../tasks/restart-policy.ts'

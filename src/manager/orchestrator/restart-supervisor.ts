@@ -88,7 +88,7 @@ function standsInFor(plan: ServicePlan, task: Task): boolean {
   return !done && !ended && !lostNode && !plan.isDirty(task)
 }
 
-/** A paused update makes no further attempt beside an old task that works. */
+/** Whether this task makes a successor in its slot unnecessary. A paused update does not retry next to an old task that works. */
 function makesNeedless(plan: ServicePlan, task: Task): boolean {
   const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && serves(task) && !plan.hasLostNode(task)
   return outlastsUpdate || standsInFor(plan, task)
@@ -133,7 +133,7 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
   }
   const { failures, startAfter } = backoffAfter(plan, task, lostNode ? 'lost-node' : isRetry ? 'retry' : 'end')
   const followsPredecessor = awaitsTurn(slot, task)
-  // A task that has never been started may have waited for another one to stop.
+  // A task that never started may have been waiting for another task to stop. Its successor must then wait too.
   const awaited = task.desiredState === 'ready' && plan.preparesFirst ? slot.tasks.filter((one) => !isLive(one)) : []
   const startsAtOnce =
     !followsPredecessor && startAfter === '' && ![task, ...awaited].some((one) => isStopping(plan, one))
@@ -172,10 +172,9 @@ function backoffAfter(
 }
 
 /**
- * Returns the id of the update to which the task's successor belongs, if any. If the task is outdated, its successor
- * has the new spec and belongs to the current update, even if the update has not reached the slot yet. If a task of an
- * update ends before its turn, or because of its node before it has run, its successor belongs to the same update, so that the update
- * waits for the successor.
+ * Returns the id of the update to which the task's successor belongs, if any. If the task is outdated, its successor has the new spec and
+ * belongs to the current update, even if the update has not reached the slot yet. If a task of an update ends before its turn, or ends
+ * because of its node before it has run, its successor belongs to the same update, so that the update waits for the successor.
  */
 function inherited(plan: ServicePlan, task: Task, changesNode: boolean): { readonly updateId?: string } {
   if (plan.isDirty(task)) {
@@ -196,7 +195,7 @@ function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
   return `task ${task.id} ${task.status.state}${error ? `: ${error}` : ''}`
 }
 
-/** Whether the task may still run on a node that can report its end, or whose witness can. */
+/** Whether the task may still be running, and its node or the node's witness can report its end. */
 function isStopping(plan: ServicePlan, task: Task): boolean {
   const node = plan.node(task.nodeId)
   return mayRun(task) && (!isDown(node) || node?.stoppingTaskIds?.includes(task.id) === true)
@@ -215,7 +214,7 @@ export function startsAtLatestMs(successor: Task, predecessors: readonly Task[])
 /** Raises the task's desired state from READY to RUNNING when its delay is over and the previous tasks have stopped. */
 export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (isDelayed(plan, task)) return false
-  // The order may have changed since the task was placed, perhaps in the room of the old one.
+  // The update order may have changed to start-first after the task was placed, possibly on the old task's resources.
   const isOutOfOrder = awaitsTurn(slot, task) && plan.startsFirst && !isMovingIn(plan.service, task)
   if (isOutOfOrder || isSecondSuccessor(plan, slot, task)) {
     plan.add(...dismiss(plan, task))
@@ -228,7 +227,7 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
     return true
   }
   const unended = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
-  // Without its engine, a node cannot stop the container. It gets no traffic any more, so only a writer is worth the wait for its end.
+  // A node without its engine cannot stop the container. The container gets no traffic, so wait for it only if it writes to a mount.
   if (unended.some((one) => writesToMount(one) && plan.node(one.nodeId)?.description.EngineOutage)) return false
   const stopping = unended.filter((one) => writesToMount(one) || !plan.node(one.nodeId)?.description.EngineProblem)
   const latestMs = endOfWatch(dueMs(task), startsAtLatestMs(task, stopping) - dueMs(task), plan)
@@ -240,14 +239,14 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
   return true
 }
 
-/** An update, a rebalancing and a volume's move may each have given the old task a successor in the same moment. Only one may start. */
+/** An update, a rebalancing and a volume move may each have created a successor at the same time. Only one of them may start. */
 function isSecondSuccessor(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const isAhead = (other: Task): boolean =>
     isStarting(other) && standsInFor(plan, other) && (other.desiredState !== 'ready' || isOlder(task, other))
   return !isJob(plan.service.spec) && !plan.isDirty(task) && slot.live.some((other) => other !== task && isAhead(other))
 }
 
-/** The rebalancer limits the moves when it begins them, so a move needs no further turn. */
+/** Hands over as soon as the successor is prepared: the rebalancer has already limited the number of parallel moves. */
 function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
   const old = slot.live.filter(isRunning)
   const isPlainMove = isMovingIn(plan.service, successor) && old.every((task) => standsInFor(plan, task))
@@ -287,7 +286,7 @@ function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
 }
 
 function prepareMove(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  // An update that begins in this pass must know the successor as its own.
+  // If an update begins in this pass, wait for the next pass, so that the successor gets the update's id.
   if (slot.live.length > 1 || (plan.isDirty(task) && runOf(plan.service).kind === 'beginning')) return false
   createBeside(plan, task, { desiredState: 'ready', followsPredecessor: true })
   return true

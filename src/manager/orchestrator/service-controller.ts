@@ -68,7 +68,7 @@ export class ServiceController implements Controller {
         if (task) yield task.serviceId
       }
       const node = next?.kind === 'node' ? next : undefined
-      // After an election all nodes change, but only between ready and unknown, which matters to jobs alone.
+      // After an election, all nodes change between ready and unknown. That change matters only to jobs.
       const isAsBefore = old?.kind === 'node' && node && isDeepStrictEqual(traitsOf(old), traitsOf(node))
       for (const id of this.#globals) if (!isAsBefore || view.get('service', id)?.jobStatus) yield id
       if (old?.kind === 'node' && old.spec.Availability === 'drain' && !isInvalidNode(node)) {
@@ -97,7 +97,7 @@ export class ServiceController implements Controller {
   }
 
   #decide(view: StoreView, service: Service, tasks: readonly Task[], context: ReconcileContext): Decision {
-    // A service of swarm-cronjob may stop being a job.
+    // A service with swarm-cronjob labels may stop being a job. The tasks of its runs are then removed.
     const ofRuns = isJob(service.spec) ? [] : tasks.filter((task) => task.jobIteration !== undefined)
     if (ofRuns.some((task) => task.desiredState !== 'remove'))
       return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
@@ -137,7 +137,7 @@ export class ServiceController implements Controller {
   }
 }
 
-/** What decides whether a node may keep its tasks, and should have those of global services. */
+/** The node's properties that decide whether it may keep its tasks, and whether it should run tasks of global services. */
 function traitsOf(node: Node): readonly unknown[] {
   return [isDown(node), node.role, node.status.address, node.spec, node.description]
 }
@@ -148,7 +148,7 @@ function* nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView):
   }
 }
 
-/** Such a task is outdated, although it was kept when the constraints changed. */
+/** Whether the node violates the service's new constraints. The task is then outdated, even if it was kept when they changed. */
 function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || service.specVersion === task.specVersion) return false
@@ -172,7 +172,7 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId
 }
 
-/** What a running task reports that an update may wait for. */
+/** Whether a running task has reported something that an update may be waiting for: its readiness or its next image. */
 function hasNews({ status: old }: Task, { status: next }: Task): boolean {
   return old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)
 }

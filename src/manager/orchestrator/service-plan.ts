@@ -86,7 +86,7 @@ export class ServicePlan {
     return !(task.status.state === 'running' && this.#volumes.leavesWithVolumes(this.#view, task))
   }
 
-  /** Whether the task was rejected, and a successor is due at once on a node that has not rejected the spec yet. */
+  /** Whether the task was rejected and should be retried at once on a node that has not rejected the spec yet. */
   retriesElsewhere(task: Task): boolean {
     if (task.status.state !== 'rejected' || !isLive(task) || this.isDirty(task)) return false
     const ofSlot = this.#view.tasksOfSlot(task.serviceId, task.slot)
@@ -109,7 +109,7 @@ export class ServicePlan {
     return isMigration(this.#view, this.service)
   }
 
-  /** Such a task keeps its node, is not outdated, and ignores a shutdown. A `pre_start` step has its own rules, in step-job.ts. */
+  /** A running migration keeps its node, is never outdated, and ignores a shutdown. `pre_start` steps have their rules in step-job.ts. */
   isRunningMigration(task: Task): boolean {
     return !task.standsFor && isRunningMigration(this.#view, task)
   }
@@ -119,7 +119,7 @@ export class ServicePlan {
     return this.#dirty.has(task, this.node(task.nodeId)) && this.isRunningMigration(task)
   }
 
-  /** The slots that return to data, the most senior first. */
+  /** The slots that have volume data, the one with the oldest data first. */
   slotsWithData(): readonly number[] {
     return this.#volumes.slotsWithData(this.#view, this.service)
   }
@@ -203,7 +203,7 @@ export class ServicePlan {
     return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.#ports.of(request.origin) }) }
   }
 
-  /** The ports on which the task should listen, by what is known now. */
+  /** The ports on which the task is expected to listen, according to the current state. */
   portsFor({ origin }: Task): Pick<Task, 'awaitedPorts'> {
     return origin ? this.#ports.of(origin) : {}
   }

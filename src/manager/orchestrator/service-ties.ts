@@ -1,4 +1,4 @@
-// All that the orchestrator asks about volumes and routes. The wiring hands it the answers, so it imports neither.
+// The orchestrator's interface to volumes and routes. The implementation is injected, so the orchestrator imports neither folder.
 
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -12,10 +12,10 @@ export interface ServiceTies {
 }
 
 export interface VolumeTies extends VolumePlacement {
-  /** The slots that return to data, the most senior first. */
+  /** The slots that have volume data, the one with the oldest data first. */
   readonly slotsWithData: (view: StoreView, service: Service) => readonly number[]
   /** Whether a task on a drained node keeps running until its volumes have moved. */
   readonly leavesWithVolumes: (view: StoreView, task: Task) => boolean
-  /** How a command names the volume. */
+  /** The name that selects this volume on the command line. */
   readonly volumeReference: (view: StoreView, volume: Volume) => string
 }

@@ -1,5 +1,5 @@
 // The job of a `pre_start` step gets one task and never another, because a migration must not run twice. Only its time limit stops the
-// task: a drain waits for it, and a node that was cut off may finish it.
+// task: a drain waits for it, and a disconnected node may finish it.
 
 import type { StepJob } from '../../api/hooks/step-job.ts'
 import type { Task } from '../../api/objects.ts'

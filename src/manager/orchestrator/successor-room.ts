@@ -1,5 +1,5 @@
-// Predicts whether the successor of a running task would get a node, so that nobody stops a task in vain. The scheduler's own filters
-// decide. In doubt the answer is yes: room counts as free if a task is about to give it up.
+// Predicts whether the successor of a running task would get a node, so that no task is stopped without a replacement. It uses the
+// scheduler's own filters. When unsure, it answers yes: resources count as free if a task is about to release them.
 
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
@@ -12,13 +12,13 @@ import { isPaused } from '../tasks/update-run.ts'
 import { newTask } from './new-task.ts'
 import type { VolumeTies } from './service-ties.ts'
 
-/** The room for one service during one pass. A successor that fits takes its room, so that two never count on the same. */
+/** Serves one service during one pass. A successor that fits reserves its resources, so that two never count on the same ones. */
 export class SuccessorRoom {
   readonly #view: StoreView
   readonly #service: Service
   readonly #volumes: VolumeTies
   readonly #infos = new Map<string, NodeInfo>()
-  /** by slot: the successor that has taken room */
+  /** by slot: the successor that has reserved resources */
   readonly #booked = new Map<string, { readonly task: Task; readonly info: NodeInfo }>()
   #hasBookedWaiting = false
 
@@ -28,7 +28,7 @@ export class SuccessorRoom {
     this.#volumes = volumes
   }
 
-  /** Takes room for a task with the current spec in place of `old`. @returns why there is none; undefined if there is */
+  /** Reserves resources for a task with the current spec in place of `old`. @returns why no node fits; undefined if one does */
   claim(old: Task): string | undefined {
     this.#bookWaiting()
     const earlier = this.#booked.get(slotKey(old))
@@ -43,7 +43,7 @@ export class SuccessorRoom {
     const there = home && refusalOf(filters, home)
     home?.put(old)
     const hostname = node?.description.Hostname || old.nodeId
-    // What is free changes with every task, and each new text is a write to the store.
+    // Leave out details that change with every task, such as free resources, because each new text causes a write to the store.
     const detail =
       there?.detail && !filters.find(({ what }) => what === there.reason)?.dependsOnTasks ? ` (${there.detail})` : ''
     const name = `${old.serviceName}.${old.slot > 0 ? old.slot : hostname}`
@@ -56,7 +56,7 @@ export class SuccessorRoom {
     return volume ? `; \`swarmctl volume move ${volumeReference(this.#view, volume)} NODE\` moves its data` : ''
   }
 
-  /** Successors from earlier passes may still wait for the room of their predecessors. */
+  /** Successors from earlier passes may still be waiting for the resources of their predecessors. */
   #bookWaiting(): void {
     if (this.#hasBookedWaiting) return
     this.#hasBookedWaiting = true

@@ -50,7 +50,7 @@ export class TaskReaper implements Controller {
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
     const { old, new: next } = event
     if (next?.kind === 'task') {
-      // A slot's first task makes no history.
+      // A slot's first task cannot exceed the history limit.
       const mayAddHistory =
         old?.kind !== 'task'
           ? view.tasksOfSlot(next.serviceId, next.slot).length !== 1

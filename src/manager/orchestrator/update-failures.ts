@@ -1,5 +1,5 @@
-// Counts the failures of an update's tasks, and pauses the update or rolls it back if there are too many. A failure within a task's
-// monitor period counts at once. Later ones count from the second on: a single one may have nothing to do with the new version.
+// Counts the failures of an update's tasks, and pauses the update or rolls it back if there are too many. A failure within a task's monitor
+// period counts at once. Later failures count only once there are two, because a single one may have nothing to do with the new version.
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited, isBeforeTurn } from '../../api/convergence/slot-task.ts'
@@ -70,7 +70,7 @@ function withFailure(
   if (isMadeBy(progress, task) && endedEarly(task, monitorMs, plan.nowMs)) return counting(progress, failure)
   if (task.status.state === 'complete' && exitsOnPurpose(plan)) return progress
   if (lateFailure) return counting(counting(progress, failure), lateFailure)
-  // The update would wait for ever for a slot that gets no other task.
+  // Count the failure at once if the task is not restarted, or the update would wait for this slot forever.
   const ofSlot = plan.storedTasks().filter((one) => slotKey(one) === failure.slot)
   if (!shouldRestart(plan.service, task, ofSlot)) return counting(progress, failure)
   return { ...progress, lateFailure: failure, lastSlotDoneAt: '' }
@@ -95,7 +95,7 @@ function endedEarly({ settledAt, status }: Task, monitorMs: number, nowMs: numbe
   return Math.min(nowMs, Math.max(settledMs, parseTime(status.timestamp))) - settledMs <= monitorMs
 }
 
-/** Whether exit code 0 is part of the service's work: its restart policy says so, or the version before has ended that way too. */
+/** Whether exiting with code 0 is normal for the service: its restart policy implies it, or the previous version did the same. */
 export function exitsOnPurpose(plan: ServicePlan): boolean {
   const { service } = plan
   const { condition, delayMs } = restartSettings(service.spec.TaskTemplate ?? {})
@@ -105,8 +105,8 @@ export function exitsOnPurpose(plan: ServicePlan): boolean {
 }
 
 /**
- * Whether the task does not run at the progress deadline, although it does not just wait for its turn. If the deadline is ahead, the plan
- * looks again then.
+ * Whether the task is not running by the progress deadline, and is not just waiting for its turn. If the deadline is still ahead, the plan
+ * schedules another pass for that time.
  */
 export function isOverdue(plan: ServicePlan, task: Task, withinMs: number | undefined): boolean {
   if (withinMs === undefined || !isLive(task) || compareTaskStates(task.status.state, 'running') >= 0) return false
@@ -124,7 +124,7 @@ function byEnd(a: Task, b: Task): number {
 
 export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: UpdateProgress): void {
   const { service } = plan
-  // A rollback would run the old migration again.
+  // Never roll back a migration, because that would run the old migration again.
   const rollsBack = currentUpdateSettings(service).failureAction === 'rollback' && !plan.isMigration
   if (rollsBack && !isRollingBack(service) && service.previousSpec) {
     plan.updateService({

@@ -1,5 +1,5 @@
-// Decides whether an update has to hold: it stops no further serving task while a new one is down. The user's settings win: with the
-// failure action `continue` or with all slots at once it never holds, and the allowed ratio of slots may be down.
+// Decides whether an update must hold: it stops no further serving task while a new task is down. It never holds with the failure action
+// `continue` or with unlimited parallelism, or while the share of slots that are down is within the allowed failure ratio.
 
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
@@ -11,7 +11,7 @@ import { hasNoNode } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { exitsOnPurpose } from './update-failures.ts'
 
-/** The new task for which the update holds; undefined if it may go on. */
+/** The new task that makes the update hold; undefined if the update may continue. */
 export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): Task | undefined {
   const { failureAction, parallelism, maxFailureRatio } = currentUpdateSettings(plan.service)
   if (failureAction === 'continue' || !Number.isFinite(parallelism)) return undefined
@@ -20,11 +20,11 @@ export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): 
   return total > 0 && down.length / total > maxFailureRatio ? down[0] : undefined
 }
 
-/** A task's first start is no outage: the updater counts it against the parallelism. */
+/** A task that is starting for the first time does not count as down: the updater already counts it against the parallelism. */
 function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | undefined {
   if (standing.length === 0 || standing.some(serves)) return undefined
   const { task, ended } = slotCondition(tasks, { nowMs: plan.nowMs, isNodeDown: (id) => isDown(plan.node(id)) })
-  // A task without a node may need the room that the update has yet to free.
+  // A task without a node may need resources that the update has yet to free.
   if (!isLive(task) || plan.isDirty(task) || hasNoNode(task)) return undefined
   if (isStarting(task) && task.origin?.kind !== 'restart') return undefined
   return !isRunning(task) && ended?.status.state === 'complete' && exitsOnPurpose(plan) ? undefined : task

@@ -33,7 +33,7 @@ export interface Obstacle {
   readonly text: string
 }
 
-/** Nearly every change in the cluster can make room for a successor, so an update that waits for room looks again after this time. */
+/** Retry interval for an update that waits for resources. It polls, because almost any change in the cluster can free some. */
 const ROOM_RETRY_MS = 2_000
 
 export class UpdateStep {
@@ -45,7 +45,7 @@ export class UpdateStep {
   readonly #settings: UpdateSettings
   readonly #runId: string
   readonly #progressDeadlineMs: number | undefined
-  /** the new task that is down, so that no serving task may stop */
+  /** a new task that is down; while there is one, no serving task may stop */
   readonly #holder: Task | undefined
   readonly #startable: StandingSlot[] = []
   /** old tasks whose successor only waits for its turn */
@@ -85,12 +85,12 @@ export class UpdateStep {
     return this.#preparing > 0 ? undefined : this.#lack
   }
 
-  /** Applies the changes that need no turn. They also stop a second task that an earlier update has left in a slot. */
+  /** Applies the changes that are not limited by the parallelism, such as stopping a second task that an earlier update left in a slot. */
   tidy(): void {
     for (const changes of this.#changes) this.#plan.add(...changes)
   }
 
-  /** Slots that serve nobody go first, because they cost nothing. Those without a node go last, because they may never get one. */
+  /** Slots that serve no traffic go first, since they cause no downtime. Slots without a node go last, since they may never get one. */
   advance(): void {
     this.tidy()
     const { parallelism } = this.#settings
@@ -123,14 +123,14 @@ export class UpdateStep {
     const clean = slot.standing.filter((task) => !dirty.includes(task))
     const made = newest(slot.tasks.filter((task) => task.origin?.updateId === this.#runId))
     const settled = made ? this.#follow(slot, made) : []
-    // A drain or an earlier update may have stopped the old task, and the slot is down all the same.
+    // Count such a slot against the parallelism too: a drain or an earlier update has stopped its old task, so it is down.
     const isTakingOver = (task: Task): boolean =>
       (task.turnAt !== undefined || task.origin?.kind === 'update') &&
       !isBeforeTurn(task) &&
       isStarting(task) &&
       !hasNoNode(task)
     if (clean.some((task) => task !== made && isTakingOver(task))) this.#places++
-    // A pass writes a task only once, so the task whose time is recorded can be stopped only in the next pass.
+    // A pass writes each task only once, so a task whose `settledAt` is written now can be stopped only in the next pass.
     const unrecorded = settled.length > 0 ? made : undefined
     this.#changes.push([...settled, ...this.#replaced(slot, dirty, clean, unrecorded)])
     const outcome = this.#outcomeOf(slot, dirty, clean)
@@ -189,7 +189,7 @@ export class UpdateStep {
     return made.settledAt === undefined ? [this.#plan.update(made, { settledAt: formatTime(nowMs) })] : []
   }
 
-  /** Returns the changes that stop superfluous tasks in a slot with several tasks or an outdated task, and notes what needs a turn. */
+  /** Returns the changes that stop surplus tasks in a slot with several tasks or an outdated task. Also queues the slot for its update. */
   #replaced(
     slot: StandingSlot,
     dirty: readonly Task[],
@@ -203,7 +203,7 @@ export class UpdateStep {
     if (clean.length === 0) return dismissed(this.#outdated(slot, dirty))
     // If the new task has lost its node or the node is drained, the restart supervisor first replaces the new task.
     if (clean.some((task) => task.nodeId !== '' && isInvalidNode(plan.node(task.nodeId)))) return []
-    // The version that has paused the update does not replace a task that works.
+    // While the update is paused, the new version does not replace a task that works.
     if (isPaused(plan.service.updateStatus?.State) && dirty.some(serves)) return dismissed(clean)
     const runs = newest(clean.filter(isRunning))
     if (runs) {
@@ -219,7 +219,7 @@ export class UpdateStep {
     }
     if (!next.followsPredecessor && this.#settings.order !== 'stop-first') return []
     if (plan.preparesFirst && dirty.some(isRunning)) {
-      // A task of a start-first update cannot use the room of the old one, so it would be prepared only after that has stopped.
+      // A task created for start-first cannot use the old task's resources, so it could be prepared only after the old task has stopped.
       if (!next.followsPredecessor && hasNoNode(next)) return dismissed([next])
       this.#prepare(dirty, next)
       return []
@@ -257,7 +257,7 @@ export class UpdateStep {
     }
     if (stage === 'preparing' && isOverdue(plan, successor, this.#progressDeadlineMs)) return
     this.#preparing++
-    // Its room is still taken by a task that waits in the same way, as when two services exchange their nodes.
+    // Without a node, hand over after a short wait: another waiting task may hold the resources, as when two services swap nodes.
     const givesWayMs = endOfWait(parseTime(successor.meta.updatedAt), ROOM_RETRY_MS, plan.nowMs)
     if (stage === 'no-node' && givesWayMs > plan.nowMs) plan.lookAgainAt(givesWayMs)
     else if (stage !== 'preparing') this.#prepared.push({ old, successor })

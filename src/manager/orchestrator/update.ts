@@ -46,7 +46,7 @@ export function stepUpdate(plan: ServicePlan, slots: readonly StandingSlot[], wa
   if (step.isOver && !plan.writesService) finish(plan, progress, step.failing, slots.length, wanted)
 }
 
-/** Says in the update's status what it waits for, and ends that wait at the progress deadline. */
+/** Shows in the update's status what it waits for. At the progress deadline, the wait counts as a failure. */
 function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacle | undefined): void {
   const { service, nowMs } = plan
   const what = isRollingBack(service) ? 'rollback' : 'update'
@@ -59,7 +59,7 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   }
   const withinMs = progressDeadlineMs(service.spec.Labels)
   const lacksNode = obstacle.kind === 'node'
-  // Older clients take "waits" for the lack of a node, and give up.
+  // Say "holds" for other obstacles: older clients take "waits" to mean that no node fits, and give up.
   const message = lacksNode ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
   const since = waitsFor === obstacle.kind || waitsFor === undefined ? waitsSince : undefined
   if (since !== undefined && withinMs !== undefined && endOfWatch(parseTime(since), withinMs, plan) <= nowMs) {
