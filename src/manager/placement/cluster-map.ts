@@ -15,12 +15,12 @@ import { NodeRanking } from './node-ranking.ts'
 import { spreadOver } from './placement.ts'
 import { tasksInSlotOf } from './slot-room.ts'
 
-/** Each ranking takes about 0.5 MB with 5,000 nodes, and is told of every change. */
+/** Each ranking takes about 0.5 MB with 5,000 nodes, and must be notified of every change. */
 const MAX_RANKINGS = 32
 
 export class ClusterMap {
   readonly #nodes = new Map<string, NodeInfo>()
-  /** by service id: the nodes on which its tasks have failed, which outlasts these tasks */
+  /** by service id: the nodes on which its tasks have failed; entries stay after those tasks are removed */
   readonly #failedOn = new SetMap()
   #rankings = new RecentMap<string, NodeRanking>(MAX_RANKINGS);
 
@@ -52,7 +52,7 @@ export class ClusterMap {
     return this.#failedOn.of(serviceId)
   }
 
-  /** Tasks that ask the same of a node share a ranking. */
+  /** Tasks with the same node requirements share a ranking. */
   ranking(filters: readonly SharedFilter[], spreadLabels: readonly string[]): NodeRanking {
     const shared = filters.filter(({ isOfService }) => !isOfService)
     const key = JSON.stringify([spreadLabels, shared.map(({ what, asks }) => [what, asks])])
@@ -61,13 +61,13 @@ export class ClusterMap {
     return ranking
   }
 
-  /** Counts an assignment until `confirm`. */
+  /** Counts a proposed assignment until `confirm` is called. */
   propose(task: Task): void {
     this.#nodes.get(task.nodeId)?.put(task)
     this.#changed(task.nodeId)
   }
 
-  /** @returns whether the event of a task has made its slot give up room that it had kept */
+  /** @returns whether a task event has made a slot release the resources that it had kept */
   observe(event: StoreEvent, view: StoreView): boolean {
     const { old, new: next } = event
     if (event.objectKind === 'node') {

@@ -7,7 +7,7 @@ import { hasEnded, mayRun, newest } from '../tasks/slots.ts'
 
 const WHAT = 'disk pressure'
 
-/** @param isHome whether the node with this id has the task's slot already */
+/** @param isHome whether the node with this id already has the task's slot */
 export function diskPressureFilter(isHome: (nodeId: string) => boolean) {
   return {
     check: ({ node }: { readonly node: Node }) => !node.description.DiskPressure?.length || isHome(node.id),
@@ -26,7 +26,7 @@ export function isHomeOf(view: StoreView, task: Task, nodeId: string): boolean {
   return newest(slot.filter((one) => one.serviceId === task.serviceId && wasAssigned(one)))?.nodeId === nodeId
 }
 
-/** A task of a global service or a rebalancing names a node before that node has accepted it. */
+/** Having a `nodeId` is not enough: a task of a global service or a rebalancing has one before it is assigned. */
 export function wasAssigned(task: Task): boolean {
   const { state, container } = task.status
   return (

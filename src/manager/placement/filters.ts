@@ -26,9 +26,9 @@ export interface Filter {
   readonly dependsOnTasks: boolean
 }
 
-/** A filter whose verdicts other tasks can use too. */
+/** A filter whose results can be reused for other tasks with the same requirements. */
 export interface SharedFilter extends Filter {
-  /** all that `check` takes from the task, as JSON */
+  /** everything that `check` reads from the task, as JSON */
   readonly asks: unknown
   /** true: it refuses only nodes that have tasks of the same service */
   readonly isOfService?: true
@@ -243,7 +243,7 @@ function version(task: Task): SharedFilter | undefined {
   }
 }
 
-/** The filters for a task of a slot that may have a home, where disk pressure does not refuse it, and room of its own. */
+/** The filters for a task, given its slot: disk pressure does not exclude the slot's current node, and the slot's resources are free. */
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
@@ -283,7 +283,7 @@ export function firstRefusing(filters: readonly Filter[], info: NodeInfo): Filte
   return filters.find((filter) => !filter.check(info))
 }
 
-/** Counts each node for the first filter that refuses it. The counts are stored with the placed task, to explain later why it got its node. */
+/** Counts each node under the first filter that refuses it. The counts are stored with the placed task, to explain its placement later. */
 export class Tally {
   /** by the filters' `what` */
   #refused = new Map<string, number>()
@@ -307,7 +307,7 @@ export class Tally {
     return this.#refused.get(what) ?? 0
   }
 
-  /** @param said gives a node's own words for a filter that has a `reason` */
+  /** @param said returns the cause that a node has reported, for a filter that has a `reason` */
   explain(filters: readonly Filter[], said: (filter: Filter) => string = () => ''): Explanation {
     const reasons = filters
       .filter((one) => this.refusedBy(one) > 0)
@@ -345,7 +345,7 @@ export function explain(filters: readonly Filter[], nodes: Iterable<NodeInfo>): 
   return tally.explain(filters, (filter) => firstSaid(filters, filter, all))
 }
 
-/** The cause that the first node which `filter` refuses has reported, as the end of an explanation. */
+/** The cause reported by the first node that `filter` refuses, as a suffix for an explanation. */
 export function firstSaid(filters: readonly Filter[], filter: Filter, nodes: Iterable<NodeInfo>): string {
   if (filter.reason)
     for (const info of nodes) if (firstRefusing(filters, info) === filter) return `: ${filter.reason(info)}`

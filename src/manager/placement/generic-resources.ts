@@ -66,7 +66,7 @@ export class FreeGenericResources {
   }
 }
 
-/** What is needed to serve each of the lists, one after the other: all their names, and the highest quantity of each kind. */
+/** The resources needed to run the lists one after the other: all their names, and the highest quantity of each kind. */
 export function largestOf(lists: readonly GenericResources[]): GenericResources {
   const most = new Map<string, number>()
   for (const list of lists) {

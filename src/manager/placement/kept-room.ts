@@ -1,5 +1,5 @@
-// A slot keeps its room on a node from the end of its task until its successor has a node. Otherwise a neighbour's waiting task would take
-// the room in between. This follows from the stored tasks alone, so a new leader keeps the same room.
+// A slot keeps its room (its resources) on a node from the end of its task until its successor has a node. Otherwise another waiting task
+// could take the room in between. This is derived from the stored tasks alone, so a new leader keeps the same room.
 
 import { isDeepStrictEqual } from 'node:util'
 import { occupiesNode } from '../../api/object-facts.ts'
@@ -11,7 +11,7 @@ import { wasAssigned } from './disk-pressure-filter.ts'
 import { hostPortsOf } from './node-info.ts'
 import { tasksInSlotOf } from './slot-room.ts'
 
-/** Whether other tasks can be in the task's way. A job's slot ends with its task, so it keeps nothing. */
+/** Whether the task needs something that other tasks could take. A job's slot ends with its task, so it keeps nothing. */
 export function mayKeepRoom(task: Task): boolean {
   if (task.jobIteration !== undefined) return false
   const { NanoCPUs, MemoryBytes, GenericResources } = task.spec.Resources?.Reservations ?? {}
@@ -19,7 +19,7 @@ export function mayKeepRoom(task: Task): boolean {
   return Boolean(isLimited) || askedPorts(task).length > 0
 }
 
-/** Whether the task has ended and its room is still its slot's. */
+/** Whether the task has ended and its slot still holds its resources. */
 export function keepsRoom(view: StoreView, task: Task): boolean {
   if (!hasEnded(task) || task.desiredState === 'remove' || !mayKeepRoom(task) || !wasAssigned(task)) return false
   const slot = tasksInSlotOf(view, task)
@@ -33,7 +33,7 @@ export function keepsRoom(view: StoreView, task: Task): boolean {
   if (!isLast && successor.origin?.predecessorId !== task.id) return false
   const node = view.get('node', task.nodeId)
   if (!node || !nodeMeetsExpressions(node, successor.spec.Placement?.Constraints)) return false
-  // Two successors that each need the other's room too would wait for ever, so one that asks for more gets a single attempt.
+  // Two successors that each also need the other's room would deadlock. So one that needs more keeps the room for one attempt only.
   return successor.status.error === '' || !asksForMore(successor, task)
 }
 
@@ -47,7 +47,7 @@ function asksForMore(successor: Task, task: Task): boolean {
   )
 }
 
-/** Until the allocator has seen a task, only its spec names its ports. */
+/** Before the allocator has processed a task, its ports are only in its spec. */
 function askedPorts({ endpoint }: Task): readonly string[] {
   if (!endpoint || endpoint.ports.length > 0) return hostPortsOf({ endpoint })
   return hostPortsOf({ endpoint: { ...endpoint, ports: endpoint.spec.Ports ?? [] } })

@@ -52,7 +52,7 @@ export interface Room {
   readonly freeMemoryBytes: number
   usesHostPort(port: string): boolean
   freeGenericResources(): FreeGenericResources
-  /** how many places under its maximum of replicas per node the service takes */
+  /** how many tasks of the service count against its maximum of replicas per node */
   replicasOf(serviceId: string): number
 }
 
@@ -80,7 +80,7 @@ export class NodeInfo implements Room {
     return this.#active
   }
 
-  /** To how many nodes its tunnels are broken. One alone counts as none, because the fault may be at the other end. */
+  /** The number of nodes to which its tunnels are broken. A single one counts as 0, because the fault may be at the other end. */
   get cutPeers(): number {
     const paths = this.node.dataPath?.brokenPaths
     const count = paths ? new Set(paths.map(({ nodeId }) => nodeId)).size : 0
@@ -121,8 +121,8 @@ export class NodeInfo implements Room {
   }
 
   /**
-   * The room that the task's slot has kept is free for the task.
-   * @param startsAfterOthers the task starts when the other tasks of its slot have ended, so their room is free for it too
+   * What the node has free for this task, including the resources that the task's slot has kept.
+   * @param startsAfterOthers the task starts after the other tasks of its slot have ended, so their resources count as free too
    */
   roomFor(task: Task, startsAfterOthers: boolean): Room {
     const key = slotKey(task)
@@ -155,7 +155,7 @@ export class NodeInfo implements Room {
     return true
   }
 
-  /** Keeps the room of a task that has ended, unless the node no longer has it. */
+  /** Keeps the resources of an ended task reserved, unless that would overcommit the node. */
   keep(task: Task): void {
     this.put(task)
     const { NanoCPUs, MemoryBytes } = task.spec.Resources?.Reservations ?? {}

@@ -1,14 +1,14 @@
-// Keeps the nodes that pass a list of filters in the order of their load, from one pass to the next. A pass then looks only at the nodes
-// that have changed since, and at as many of the best as it has tasks.
+// Keeps the nodes that pass a list of filters sorted by load between scheduler passes. A pass then looks only at the nodes that have
+// changed, and at as many of the best nodes as it has tasks.
 
 import { type Filter, firstRefusing, Tally } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
 import type { Spread } from './placement.ts'
 
-/** Placing tasks on these nodes has the same result as placing them on all. */
+/** A subset of the nodes. Placing tasks on these has the same result as placing them on all nodes. */
 export interface Shortlist {
   readonly nodes: Iterable<NodeInfo>
-  /** has counted all other nodes */
+  /** the counts for all nodes that are not in `nodes` */
   readonly tally: Tally
 }
 
@@ -51,7 +51,7 @@ export class NodeRanking {
   }
 
   /**
-   * Each task goes to a node that the service has used, or to the best other node of some group.
+   * The only nodes that can be chosen: those that the service has used, and the best `taskCount` other nodes of each group.
    * @param used all nodes on which the service has tasks or has failed
    */
   shortlist(used: ReadonlySet<NodeInfo>, taskCount: number): Shortlist {
@@ -113,12 +113,12 @@ function isSame(a: Entry, b: Entry): boolean {
   return a.info === b.info && byRank(a, b) === 0 && a.refusing === b.refusing && a.group === b.group
 }
 
-/** The order of placement.ts, for nodes without tasks and failures of the service. */
+/** The order of placement.ts, for nodes on which the service has neither tasks nor failures. */
 function byRank(a: Entry, b: Entry): number {
   return a.cutPeers - b.cutPeers || a.active - b.active || (a.id < b.id ? -1 : Number(a.id > b.id))
 }
 
-/** Where the entry is, or belongs. */
+/** The index at which the entry is, or should be inserted. */
 function position(group: readonly Entry[], entry: Entry): number {
   let [low, high] = [0, group.length]
   while (low < high) {

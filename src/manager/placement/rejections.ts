@@ -1,12 +1,12 @@
-// Which nodes have rejected a task of a service's spec. The scheduler takes them only if no other node fits. The task history may be too
-// short to tell, so each task hands the list on to the next one of its slot.
+// Tracks which nodes have rejected a service's spec. The scheduler chooses them only if no other node fits. The task history may be too
+// short to show this, so each task passes the list on to the next task of its slot.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOlder, newest } from '../tasks/slots.ts'
 
-/** A task names at most this many nodes, the latest ones. */
+/** A task stores at most this many nodes, the most recent ones. */
 export const MAX_REJECTING_NODES = 32
 
 export interface Rejections {
@@ -18,7 +18,7 @@ export interface Rejections {
   readonly since: number
 }
 
-/** A pass asks once for each rejected task, and the answer reads all tasks of the service. */
+/** A cache, because a pass asks once for each rejected task, and each answer reads all tasks of the service. */
 const lastAnswers = new WeakMap<StoreView, { readonly key: string; readonly rejections: Rejections }>()
 
 export function rejectionsOf(view: StoreView, { serviceId, specVersion }: Task): Rejections {
@@ -42,7 +42,7 @@ export function rejectionsOf(view: StoreView, { serviceId, specVersion }: Task):
   return { nodeIds, since }
 }
 
-/** The new task with what the last task of its slot knows about rejections. */
+/** Returns the new task with the rejections inherited from the last task of its slot. */
 export function withRejections(view: StoreView, task: Task): Task {
   const last = task.nodeId === '' ? newest(view.tasksOfSlot(task.serviceId, task.slot)) : undefined
   if (last?.specVersion !== task.specVersion || !(last.rejections || isRejected(last))) return task
@@ -58,9 +58,9 @@ export function withRejections(view: StoreView, task: Task): Task {
 }
 
 /**
- * When all nodes that fit have rejected the slot, its attempts take turns. One goes where the spread wants it, which is right when the cause
- * was the same everywhere. The next goes to the node that was tried longest ago, which finds a single node that has been repaired.
- * @returns the nodes in that order; none if it is the spread's turn
+ * When all suitable nodes have rejected the slot's tasks, attempts alternate. One follows the normal spread, which is right if the cause
+ * was the same everywhere. The next goes to the least recently tried node, which finds a single node that has been repaired.
+ * @returns the nodes, least recently tried first; empty if this attempt follows the normal spread
  */
 export function nodesToRetry({ rejections }: Task): readonly string[] {
   return rejections && rejections.repeats % 2 === 1 ? rejections.nodeIds : []

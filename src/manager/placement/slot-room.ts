@@ -1,5 +1,5 @@
-// What one slot takes of a node. A successor that starts only after its predecessor has ended uses the same room, so the two together
-// take what the larger one needs.
+// The resources that one slot uses on a node. A successor that starts only after its predecessor has ended reuses its resources, so the two
+// together count as the larger one.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
@@ -14,13 +14,13 @@ export interface SlotRoom {
   readonly nanoCpus: number
   readonly memoryBytes: number
   readonly generic: GenericResources
-  /** places under the service's maximum of replicas per node */
+  /** number of tasks that count against the service's maximum of replicas per node */
   readonly replicas: number
 }
 
 const NO_ROOM: SlotRoom = { nanoCpus: 0, memoryBytes: 0, generic: [], replicas: 0 }
 
-/** @param given of one slot on one node; one that has ended keeps its room (kept-room.ts) until a newer one is there */
+/** @param given the tasks of one slot on one node; an ended task counts (kept-room.ts) only while it is the newest */
 export function slotRoom(given: readonly Task[]): SlotRoom {
   const [first] = given
   if (!first) return NO_ROOM
@@ -44,7 +44,7 @@ function placesOf(task: Task): number {
   return Number(isLive(task) || hasEnded(task))
 }
 
-/** Whether the task was given its predecessor's room and has not been told to start. */
+/** Whether the task was placed on its predecessor's resources and has not been told to start. */
 export function waitsInRoom({ sharesRoom, desiredState, status }: Task): boolean {
   if (!sharesRoom || compareTaskStates(status.state, 'ready') > 0) return false
   return desiredState === 'ready' || !isToRun(desiredState)
