@@ -9,7 +9,7 @@ import { ofNode } from './problem.ts'
 const addressOf = (node: Node): string => node.dataPathAddress || node.status.address
 const familyOf = (node: Node): string => (addressOf(node).includes(':') ? 'IPv6' : 'IPv4')
 
-/** The cluster's family is that of most nodes, and in a tie that of the first one. */
+/** The cluster's address family is that of most nodes; in a tie, that of the node with the lowest number. */
 export function otherFamilies(view: StoreView, present: readonly Node[]): readonly ProblemJson[] {
   const nodes = present.filter((node) => addressOf(node) !== '')
   const [six, four] = ['IPv6', 'IPv4'].map((family) => nodes.filter((node) => familyOf(node) === family))

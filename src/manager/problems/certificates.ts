@@ -1,4 +1,4 @@
-// Certificates of web hosts that are not renewed, and certificates of users that end soon.
+// Web certificates that are not being renewed, and user certificates that expire soon.
 
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -12,10 +12,10 @@ import { toSecond } from '../volumes/volume-texts.ts'
 import { command } from './problem.ts'
 
 const DAY_MS = 24 * 3_600_000
-/** The third order follows the first after about a minute. */
+/** A problem is reported after this many failed orders, which takes about a minute. */
 const FAILED_ORDERS = 3
 const USER_WARNING_MS = 14 * DAY_MS
-/** A certificate for a shorter time is meant to end. */
+/** A certificate with a shorter lifetime is meant to expire, so it causes no warning. */
 const LASTING_USER_MS = 30 * DAY_MS
 
 export function webCertificateProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {

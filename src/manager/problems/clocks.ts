@@ -39,7 +39,7 @@ export function clockProblems(view: StoreView): readonly ProblemJson[] {
   })
 }
 
-/** The node in the middle. Of two in the middle, the one that is closer to the leader. */
+/** The node with the median clock. Of two in the middle, the one whose clock is closer to the leader's. */
 function usualNode(nodes: readonly Node[]): Node {
   const sorted = nodes.toSorted((a, b) => aheadMs(a) - aheadMs(b))
   const [low, high] = [sorted[Math.floor((sorted.length - 1) / 2)]!, sorted[Math.floor(sorted.length / 2)]!]

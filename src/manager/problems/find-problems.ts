@@ -1,4 +1,4 @@
-// The one list of what is wrong now, for `swarmctl status`, the page, notifications and metrics.
+// Builds the list of current problems for `swarmctl status`, the web UI, notifications and metrics.
 
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson, StatusJson } from '../../api/observe/problems.ts'
@@ -24,16 +24,16 @@ import { updateProblem } from './updates.ts'
 import { volumesInTrouble } from './volumes.ts'
 
 /**
- * Critical problems come first, then the oldest. A key stands in the list once.
- * @param view a restricted caller's view gives his problems only
+ * Critical problems come first, then the oldest. Each key appears once.
+ * @param view with a restricted caller's view, only that caller's problems are listed
  */
 export function* findProblems(view: StoreView, facts: ProblemFacts): Steps<readonly ProblemJson[]> {
   return (yield* clusterStatus(view, facts)).Problems
 }
 
 /**
- * The list, with the totals above it. Jobs count in no total. The store may change between two steps: each service is evaluated in one.
- * @param stacks leaves out all that belongs to none of them, except the lack of a leader
+ * The list of problems, with totals. Jobs are not counted. The store may change between steps, but each service is evaluated in one.
+ * @param stacks lists only what belongs to these stacks, and a missing leader
  */
 export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): Steps<StatusJson> {
   const { nowMs, onsets } = facts
@@ -41,7 +41,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const evaluated = yield* evaluate(view, services, facts)
   const { counts } = evaluated
   const nodes = view.list('node')
-  // An outdated store would show tasks as late that only wait for a leader, and problems that have ended.
+  // Without a leader, report only that: the outdated store would show resolved problems, and tasks as late that only wait for a leader.
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
@@ -86,7 +86,7 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
   return evaluated
 }
 
-/** One fault may show in several ways, which share a key. The way that says most about it comes first. */
+/** One fault may cause several problems with the same key. Only the first is kept, so the most informative ones come first. */
 function problemsOf(
   view: StoreView,
   facts: ProblemFacts,

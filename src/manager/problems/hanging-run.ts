@@ -9,10 +9,10 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { command, type Finding } from './problem.ts'
 
-/** The rule for overlaps expects a run to outlast a due time now and then. */
+/** A run may overlap a due time occasionally. It counts as hanging after this many. */
 const DUE_TIMES = 3
 const LEAST_MS = 60_000
-/** After this time one lost due time is enough, or a nightly job would hang for three nights. */
+/** After a run has lasted this long, one missed due time is enough. Otherwise a nightly job would hang for three nights. */
 const LONG_MS = 3_600_000
 
 export function hangingRun(view: StoreView, job: Service, nowMs: number): Finding | undefined {
@@ -46,7 +46,7 @@ function outlasting(view: StoreView, job: Service, run: JobRun, runsMs: number):
   const passed = skipped.reduce((sum, { times = 1 }) => sum + times, job.schedule?.waitingMs === undefined ? 0 : 1)
   const usualMs = Math.max(0, ...history.filter(({ outcome }) => outcome === 'succeeded').map(durationMs))
   if (passed < (runsMs < LONG_MS ? DUE_TIMES : 1) || runsMs < Math.max(LEAST_MS, 2 * usualMs)) return undefined
-  // A run that keeps failing or does not start has a problem that says more.
+  // A run that keeps failing or does not start is reported by a more specific problem.
   const works = view
     .tasksOfService(job.id)
     .some(({ status, failures = 0 }) => status.state === 'running' && failures < FAILURES_IN_A_LOOP)
@@ -57,7 +57,7 @@ function outlasting(view: StoreView, job: Service, run: JobRun, runsMs: number):
   }
 }
 
-/** With the rule `replace`, each due time stops the run before it, and so nothing is ever skipped. */
+/** With the overlap rule `replace`, each due time stops the previous run, so a hanging job shows as a series of stopped runs. */
 function neverEnding({ spec, runs }: Service): Hang | undefined {
   const started = (runs?.history ?? []).filter(({ iteration }) => iteration !== undefined)
   const isReplaced = ({ outcome, startedMs = 0, endedMs = 0 }: JobRun, at: number): boolean => {

@@ -15,7 +15,7 @@ import { oldestLoop, stuck } from './services.ts'
 import { isLoop, slotConditions } from './slot-conditions.ts'
 
 export function jobProblem(view: StoreView, job: Service, nowMs: number): ProblemJson | undefined {
-  // The release reports a failed `pre_start` step. Who pauses a job knows about it.
+  // The release reports a failed `pre_start` step, and a user who has paused a job knows about it.
   if (job.preStartOf || job.schedule?.pausedBy !== undefined) return undefined
   const finding =
     hangingRun(view, job, nowMs) ?? failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
@@ -49,13 +49,13 @@ function failed(view: StoreView, job: Service): Finding | undefined {
   }
 }
 
-/** Without a limit of attempts a job never fails for good, and it waits for a node without end. */
+/** Without an attempt limit, a job never finally fails. It also waits for a node indefinitely. Both cases are reported here. */
 function stalled(view: StoreView, job: Service, nowMs: number): Finding | undefined {
   const { Name = '' } = job.spec
   const open = slotConditions(view, job, nowMs).filter(({ task }) => isLive(task) && task.status.state !== 'complete')
   const loop = oldestLoop(open.filter(isLoop))
   const waiting = open.filter(({ serving }) => !serving)
-  // The tasks of a large job may take turns on full nodes.
+  // Report a late start only if no task runs: the tasks of a large job may run one after another on full nodes.
   const late =
     waiting.length < open.length ? undefined : oldest(waiting.flatMap((slot) => lateSlot(view, job, slot, nowMs) ?? []))
   if (!loop && !late) return undefined
@@ -70,7 +70,7 @@ function stalled(view: StoreView, job: Service, nowMs: number): Finding | undefi
   }
 }
 
-/** A skipped run is no problem, because the job's rule for overlaps asks for it. */
+/** A skipped run is not a problem, because the job's overlap rule asks for it. */
 function missed({ spec: { Name = '' }, runs }: Service): Finding | undefined {
   const last = runs?.history.at(-1)
   if (last?.outcome !== 'missed') return undefined

@@ -25,10 +25,10 @@ export interface LateSlot {
 
 /** for a task that no node takes */
 export const STALLED_TIMEOUT_MS = 30_000
-/** for a task on its way: its image is pulled, its health check has not passed yet, its dependencies start */
+/** for a task that is starting: it waits for its image, its health check or its dependencies */
 export const STARTING_TIMEOUT_MS = 5 * 60_000
 
-/** @param isStillListed the service was short of replicas at the last look, so no new attempt gets a new timeout */
+/** @param isStillListed the service was already short of replicas at the last check, so a new attempt does not restart the timeout */
 export function lateSlot(
   view: StoreView,
   service: Service,
@@ -65,7 +65,7 @@ function firstAttempt(view: StoreView, task: Task): Task {
   return before && ((task.failures && before.failures) || wasDown(before)) ? firstAttempt(view, before) : task
 }
 
-/** A new attempt does not repair a slot whose restarts were used up, until it serves. */
+/** Whether the slot had used up its restarts. It then counts as late until a task serves, even during a new attempt. */
 function hadGivenUp(service: Service, { tasks }: EvaluatedSlot, before: Task | undefined): boolean {
   if (before?.status.state !== 'failed' && before?.status.state !== 'rejected') return false
   const isRestarted = tasks.some(({ origin }) => origin?.kind === 'restart' && origin.predecessorId === before.id)
@@ -91,7 +91,7 @@ function isUnallocated({ problem }: Service, { status }: Task): boolean {
   return status.state === 'new' && problem !== undefined
 }
 
-/** A move takes as long as its data needs, and a failed one is a problem of the volume. */
+/** A move has no time limit, and a failed move is reported as a problem of the volume. */
 function isOnItsWay({ move, problem }: Volume): boolean {
   return move !== undefined && problem === undefined
 }

@@ -20,7 +20,7 @@ export function memoryProblems(view: StoreView, nowMs: number): readonly Problem
   })
 }
 
-/** The tasks tell it too, because a node may be too old to report it, or may not read its kernel's log. */
+/** Also checks the tasks' statuses, because a node may be too old to report a shortage, or unable to read its kernel's log. */
 export function memoryShortage(view: StoreView, { id, description }: Node, nowMs: number): Finding | undefined {
   const reported = description.MemoryShortage
   const killed = wholeView(view)

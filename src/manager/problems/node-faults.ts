@@ -15,7 +15,7 @@ import { whyNode } from './nodes.ts'
 import { isOfPaths } from './paths.ts'
 import { command, type Finding, isAway, ofNode } from './problem.ts'
 
-/** `Summary` follows the node's name. */
+/** `Summary` is appended to the node's name. */
 type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
 
 const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreView) => Fault | undefined>> = {
@@ -29,11 +29,11 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
   keys,
 }
 
-/** The service that publishes the port has these problems. */
+/** These problems are reported for the service that publishes the port, not for the node. */
 const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
-  // What an absent node has last said is outdated. But a stop of swarmd does not repair its engine.
+  // The last report of an absent node is outdated, except for an engine fault: stopping swarmd does not repair the engine.
   const up = view.list('node').filter((node) => node.status.state !== 'down')
   const present = up.filter((node) => !isAway(node, nowMs))
   const faults = up.flatMap((node) =>
@@ -49,7 +49,7 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
 
 function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView): Fault | undefined {
   const isDrained = spec.Availability === 'drain'
-  // An older worker does not look which containers are left.
+  // An older worker reports no `EngineOutage`, because it does not check which containers are left.
   const holdsDrain = isDrained && description.EngineOutage !== undefined && wholeView(view).tasksOfNode(id).some(mayRun)
   if (!description.EngineProblem || (isDrained && !holdsDrain)) return undefined
   return {
@@ -62,7 +62,7 @@ function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView
 }
 
 function network({ dataPath }: Node): Fault | undefined {
-  // Every data plane says NOT_IN_CLUSTER until it has its first records.
+  // Every data plane reports NOT_IN_CLUSTER until it has its first records.
   const problems = (dataPath?.problems ?? []).filter(
     ({ code }) => !OF_PORTS.has(code) && !isOfPaths(code) && code !== 'NOT_IN_CLUSTER' && code !== ENGINE_RULES_LOST,
   )
@@ -89,7 +89,7 @@ function firewall({ dataPath }: Node): Fault | undefined {
   }
 }
 
-/** The proxy's own words may quote anybody's routes, so they are left to `why`. */
+/** The proxy's message may quote other users' routes, so only `swarmctl why` shows it. */
 function proxy({ description }: Node): Fault | undefined {
   if (!description.Proxy?.Problem) return undefined
   return {

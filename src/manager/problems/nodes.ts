@@ -31,7 +31,7 @@ export function noLeader(view: StoreView): ProblemJson {
   }
 }
 
-/** One line for all spared nodes, because the lines of single nodes hide that much of the cluster is missing. */
+/** One summary problem for all spared nodes, because the problems of single nodes do not show how much of the cluster is missing. */
 export function silentNodes(view: StoreView): readonly ProblemJson[] {
   const spared = view.list('node').filter(isSpared)
   if (spared.length === 0) return []
@@ -70,7 +70,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (node.status.state !== 'unknown') return []
     if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
     if (isSpared(node)) return [ofNode(node, 'absent', silent(view, node))]
-    // A node that has never connected has no message.
+    // Skip a node that has never connected, which has no status message.
     const isLate = node.status.message !== '' && ageMs(parseTime(node.meta.updatedAt), facts.nowMs) > UNKNOWN_MS
     return isLate ? [ofNode(node, 'absent', silent(view, node))] : []
   })

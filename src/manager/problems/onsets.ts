@@ -1,4 +1,5 @@
-// Remembers when problems began, and which slots were down. The store forgets old tasks and runs, so the beginning that it shows of a long series moves on.
+// Remembers when problems began, and which slots were down. The store drops old tasks and runs, so the start of a long series of failures
+// would otherwise keep moving forward.
 
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -6,7 +7,7 @@ import type { StoreView } from '../store/types.ts'
 
 const FORGET_AFTER_MS = 24 * 3_600_000
 
-/** After a longer time without a look, a slot may have served in between. */
+/** After a longer gap between two checks, a slot may have served in between. */
 const OUTAGE_GAP_MS = 5 * 60_000
 
 const OF_STORE = new WeakMap<StoreView, Onsets>()
@@ -16,14 +17,14 @@ export class Onsets {
   /** by service id: the slots that had no serving task, or kept failing, when the service was last seen in trouble */
   readonly #outages = new Map<string, { readonly slots: ReadonlySet<string>; readonly seenMs: number }>()
 
-  /** All who read the list on one manager share one memory, so that they agree. */
+  /** All readers of the list on one manager share one instance, so that they see the same times. */
   static of(store: StoreView): Onsets {
     const onsets = OF_STORE.get(store) ?? new Onsets()
     OF_STORE.set(store, onsets)
     return onsets
   }
 
-  /** The slots that `noteOutage` got last. */
+  /** The slots from the last call of `noteOutage`, unless that call is too long ago. */
   outage(serviceId: string, nowMs: number): ReadonlySet<string> | undefined {
     const known = this.#outages.get(serviceId)
     return known && nowMs - known.seenMs < OUTAGE_GAP_MS ? known.slots : undefined
@@ -38,13 +39,13 @@ export class Onsets {
     }
   }
 
-  /** A problem that reaches back to its last sighting is the same one, so it keeps its `Since`. */
+  /** A problem that began before it was last seen is the same problem, so it keeps its original `Since`. */
   keep(problem: ProblemJson, nowMs: number): ProblemJson {
     const { Key, Since } = problem
     if (Since === '') return problem
     const known = this.#known.get(Key)
     const since = known && parseTime(Since) <= known.seenMs ? known.since : Since
-    // The map stays in the order of the last sightings.
+    // Delete first, so that the map stays ordered by the time last seen.
     this.#known.delete(Key)
     this.#known.set(Key, { since, seenMs: nowMs })
     for (const [key, { seenMs }] of this.#known) {

@@ -1,4 +1,4 @@
-// What keeps packets from their way: broken paths between nodes, a firewall that forwards nothing, and dead name servers.
+// Network problems: broken paths between nodes, a firewall that drops forwarded packets, and dead name servers.
 
 import { type BrokenPath, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
 import type { Node } from '../../api/objects.ts'
@@ -16,7 +16,7 @@ interface Break extends Omit<BrokenPath, 'nodeId'> {
 
 const NAMED_MAX = 5
 
-/** `Summary` follows the node's name. */
+/** `Summary` is appended to the node's name. */
 const REPORTED: Readonly<
   Record<string, Pick<Finding, 'Severity' | 'Summary' | 'Advice' | 'Command'> & { readonly part: string }>
 > = {
@@ -41,7 +41,7 @@ export function isOfPaths(code: string): boolean {
 }
 
 export function pathProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {
-  // An absent node has a problem of its own, and what it has last said is outdated.
+  // An absent node has its own problem, and its last report is outdated.
   const present = view.list('node').filter((node) => node.status.state !== 'down' && !isAway(node, nowMs))
   const blamed = [...byCulprit(breaksAmong(present))]
   return [
@@ -61,18 +61,18 @@ function reportedBy(view: StoreView, node: Node): readonly ProblemJson[] {
 
 function breaksAmong(nodes: readonly Node[]): readonly Break[] {
   const byId = new Map(nodes.map((node) => [node.id, node]))
-  // A data plane that does not run cannot take its report back.
+  // Ignore the report of a data plane that is down, because it cannot update the report.
   const reporting = nodes.filter(({ dataPath }) => !dataPath?.problems.some(({ code }) => code === 'DATA_PLANE_DOWN'))
   return reporting.flatMap((node) =>
     (node.dataPath?.brokenPaths ?? []).flatMap(({ nodeId, ...path }): readonly Break[] => {
       const other = byId.get(nodeId)
-      // A node that the leader misses too is probably off.
+      // A node that the leader cannot reach either is probably switched off.
       return other?.status.state === 'ready' ? [{ ...path, ends: [node, other] }] : []
     }),
   )
 }
 
-/** Both ends see a broken path. It is listed under the end with more such peers; among equals, under the one that joined later. */
+/** Both ends report a broken path. It is listed under the node with more broken paths; in a tie, under the one that joined later. */
 function byCulprit(breaks: readonly Break[]): ReadonlyMap<Node, readonly Break[]> {
   const peers = new Map<Node, Set<Node>>()
   for (const { ends } of breaks)
@@ -102,7 +102,7 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
   }
 }
 
-/** Names the worst fault; the next one shows when that is repaired. */
+/** Describes the worst fault. The next one is shown after that one is repaired. */
 function diagnosis(node: Node, name: string, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> {
   const dead = breaks.filter(({ mtu }) => mtu === 0)
   if (dead.some(({ encrypted }) => !encrypted))

@@ -1,4 +1,4 @@
-// What all areas of the list of problems share: their input, and the rules for the texts of a problem.
+// Shared by all kinds of problems: their input, and the rules for a problem's texts.
 
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
@@ -21,24 +21,24 @@ export interface ProblemFacts {
   readonly hasLeader: boolean
   /** Whether this manager reaches another one. A follower knows this only of the leader. */
   readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
-  /** Without it, `Since` of a long crash loop is the oldest failure that the store still has. */
+  /** If undefined, `Since` of a long crash loop is the oldest failure that the store still has. */
   readonly onsets?: Onsets
 }
 
 /** A problem without the fields that follow from its object. */
 export type Finding = Omit<ProblemJson, 'Key' | 'Object' | 'Stack'>
 
-/** Everybody who reads the list gets the texts that a viewer may read, because they also go to chat rooms. */
+/** Texts are redacted as for a viewer, whoever reads the list, because they are also sent to chat rooms. */
 export const VIEWER: Rights = { role: 'viewer' }
 
-/** How long the list shows a mishap that the cluster has already repaired, such as an update that it has rolled back. */
+/** How long the list shows an incident that the cluster has already repaired, such as an update that it has rolled back. */
 const NOTICE_MS = 3_600_000
 const MAX_CAUSE_LENGTH = 400
 
-/** A service has at most one problem, so the key stays when one kind turns into another. */
+/** A service has at most one problem, so its key stays the same when the kind of problem changes. */
 export function ofService(view: StoreView, service: Service, finding: Finding): ProblemJson {
   const { Name = '', Labels } = service.spec
-  // A restricted view's spec lacks the very values that must be taken out.
+  // Use the stored spec: a restricted view's spec does not contain the values that must be redacted.
   const { spec, previousSpec = {} } = storedObject(view, service)
   const cause = [spec, previousSpec].reduce((text, each) => withoutValues(text, each, VIEWER), finding.Cause)
   return {
@@ -54,7 +54,7 @@ export function serviceKey(name: string): string {
   return `service/${name}`
 }
 
-/** @param part tells the problems of one node apart */
+/** @param part distinguishes the problems of one node */
 export function ofNode(node: Node, part: string, finding: Finding): ProblemJson {
   const object: ProblemObject = { Type: 'node', ID: node.id, Name: node.description.Hostname || node.id }
   return { Key: `node/${node.id}/${part}`, Object: object, Stack: '', ...finding }
@@ -79,7 +79,7 @@ export function command(...words: readonly string[]): string {
   return shellText(['swarmctl', ...words])
 }
 
-/** Errors of engines and registries may have many lines. */
+/** Collapses and truncates a text, because errors of engines and registries may have many lines. */
 export function oneLine(text: string): string {
   const line = text.replace(/\s+/g, ' ').trim()
   return line.length > MAX_CAUSE_LENGTH ? `${[...line].slice(0, MAX_CAUSE_LENGTH - 1).join('')}…` : line

@@ -1,4 +1,4 @@
-// Stacks whose newest release has failed, or rolls a failed one back.
+// Stacks whose newest release has failed, or is the automatic rollback of a failed release.
 
 import type { Release } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -22,7 +22,7 @@ export function releaseProblems(view: StoreView, nowMs: number): readonly Proble
   })
 }
 
-/** It has the key of the service that has failed, so that it gives way to that service's own problem. */
+/** Uses the key of the failed service, so that the service's own problem takes precedence. */
 function failure(view: StoreView, failed: Release, rollback: Release | undefined): ProblemJson {
   const { stack, number, steps, reason, endedAt } = withShownReasons(wholeView(view), VIEWER, failed)
   const step = steps.find(({ state }) => state === 'failed')

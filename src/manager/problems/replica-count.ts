@@ -49,7 +49,7 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
   }
 }
 
-/** Servers exit with 0 too, for example on SIGTERM. So that code means done work only where a spec says that the task is meant to end. */
+/** Servers also exit with 0, for example on SIGTERM. So exit code 0 means "finished" only if a spec says that the task is meant to end. */
 function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
   if (last.status.state !== 'complete' || last.status.cause?.EndedByNode || shouldRestart(service, last, slotTasks))
     return false
@@ -57,7 +57,7 @@ function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: r
   return awaitedToComplete(view.list('service')).has(service.spec.Name ?? '')
 }
 
-/** The store gives the same list of services until one changes. */
+/** A cache. The list can be its key, because the store returns the same array until a service changes. */
 const AWAITED = new WeakMap<readonly Service[], ReadonlySet<string>>()
 
 /** The names of the services whose completion others wait for. */

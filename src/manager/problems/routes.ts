@@ -18,7 +18,7 @@ const ADVICE: Readonly<Record<number, string>> = {
 export function routeProblems(view: StoreView): readonly ProblemJson[] {
   return [...routeErrors(wholeView(view))].flatMap(([name, [worst, ...others]]) => {
     const service = view.byName('service', name)
-    // Who scales a service to 0 knows that it does not answer.
+    // A user who scales a service to 0 knows that it does not answer.
     if (!worst || !service?.httpRole || service.spec.Mode?.Replicated?.Replicas === 0) return []
     const { Status, Since } = worst.json
     const hangs = Status === CLIENT_LEFT

@@ -19,7 +19,7 @@ export function slotConditions(view: StoreView, service: Service, nowMs: number)
   return slotTasks(view, service).map((tasks) => Object.assign(slotCondition(tasks, observation), { tasks }))
 }
 
-/** How many slots have a task that serves. It needs no time, and no look at the history. */
+/** How many slots have a task that serves. Unlike `slotConditions`, it needs neither the time nor the task history. */
 export function servingCount(view: StoreView, service: Service): number {
   const isReached = (task: Task): boolean => serves(task) && !isDown(view.get('node', task.nodeId))
   return slotTasks(view, service).filter((tasks) => tasks.some(isReached)).length
@@ -29,7 +29,7 @@ export function isLoop(slot: EvaluatedSlot): slot is CrashLoop {
   return slot.kind === 'failing'
 }
 
-/** @param task has ended */
+/** @param task must have ended */
 export function isShortLived(task: Task): boolean {
   const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
   return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS

@@ -1,4 +1,4 @@
-// A store that is near one of its limits of size, or past it.
+// Reports a store that is near or over one of its size limits.
 
 import { bytesText } from '../../api/disk-pressure.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -9,7 +9,7 @@ import { ofCluster } from './nodes.ts'
 import { command } from './problem.ts'
 
 const WARNING_SHARE = 0.75
-/** Requests are refused before the last byte is taken. */
+/** Counts as full from this share on, because requests are refused before the limit is reached exactly. */
 const FULL_SHARE = 0.99
 const NAMED = 3
 
@@ -33,7 +33,7 @@ export function storeSizeProblems(view: StoreView, limits = SIZE_LIMITS): readon
   })
 }
 
-/** Of those that the view shows. A service counts with its tasks. */
+/** The largest objects that the view shows. A service's size includes its tasks. */
 function largestOf(view: StoreView, { kinds }: SizeLimit): string {
   const named = (['secret', 'config', 'service'] as const).filter((kind) => kinds.includes(kind))
   return named

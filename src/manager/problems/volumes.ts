@@ -13,7 +13,7 @@ import { nodeName, recoveryText, volumeReference } from '../volumes/volume-texts
 import { isLost, settingsOf } from '../volumes/volume-users.ts'
 import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 
-/** A copy is tried again soon, and its target may only be restarting. */
+/** Grace period for a failed copy: it is retried soon, and its target may only be restarting. */
 const COPY_TIMEOUT_MS = 2 * 60_000
 
 export function volumesInTrouble(view: StoreView, nowMs: number): readonly ProblemJson[] {
@@ -26,10 +26,10 @@ export function volumesInTrouble(view: StoreView, nowMs: number): readonly Probl
       const Cause = withoutValues(finding.Cause, {}, VIEWER)
       return [{ Key, Object: { Type: 'volume', ID: id, Name: spec.Name }, Stack, ...finding, Cause }]
     }
-    // Rivals share one problem.
+    // Diverged volumes of the same name share one problem.
     if (isDiverged || volume.presence === 'missing')
       return listed(`volume/${isDiverged ? spec.Name : id}`, inDoubt(view, volume, isDiverged, nowMs))
-    // A late copy must not hide that writes were lost.
+    // A recovery has its own key, so that a late copy does not hide that writes were lost.
     return [
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
       ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs)),
@@ -70,7 +70,7 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
   const { problem, copies, meta } = volume
   if (problem?.action !== 'copy') return undefined
   const { copies: wanted, everyMs } = settingsOf(view, [volume])
-  // The user has seen the failure of a copy that he has asked for by hand.
+  // If no copies are configured, the copy was requested manually, and the user has already seen it fail.
   if (wanted === 0) return undefined
   if (problem.nodeId === '') return ageMs(parseTime(problem.at), nowMs) > COPY_TIMEOUT_MS ? problem.at : undefined
   const last = copies.find(({ nodeId }) => nodeId === problem.nodeId)
@@ -78,7 +78,7 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
   return ageMs(parseTime(since), nowMs) > (last ? everyMs : 0) + COPY_TIMEOUT_MS ? since : undefined
 }
 
-/** Nothing repeats a user's move, and its failure stays in the record. */
+/** A move that a user requested is not retried, and its failure stays in the record. So it is listed only while it is recent. */
 function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
   const { problem, move } = volume
   if (!problem || problem.action === 'copy') return undefined
