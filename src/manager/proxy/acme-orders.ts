@@ -23,7 +23,7 @@ import type { StoreEvent, StoreView } from '../store/types.ts'
 export type AcmeOrdersOptions = LoopOptions & { readonly acme: AcmeClient }
 
 const ORDERS_AT_ONCE = 4
-/** Timers do not follow the wall clock when it is set. */
+/** Wake up at least this often, because timers do not notice when the wall clock is set. */
 const LONGEST_WAIT_MS = 3_600_000
 const GATHER_MS = 100
 /** A rate limit may concern one host or the whole account, so other hosts wait too, but at most this long. */
@@ -153,7 +153,7 @@ export class AcmeOrders {
   }
 }
 
-/** The server may ask any node, and counts failures. So orders wait until every proxy knows the answer. */
+/** The ACME server may send its challenge to any node, and counts failures. So orders wait until every proxy can answer it. */
 function answersChallenges(view: StoreView): boolean {
   const account = view.get('certificate', ACCOUNT_ID)
   const nodes = proxyNodes(view)

@@ -1,5 +1,5 @@
-// Gives each host with HTTPS a certificate that the cluster signs, and renews it. With ACME, this certificate serves
-// until AcmeOrders replaces it. A certificate from ACME outlives its route, because ACME servers limit new orders.
+// Gives each host with HTTPS a certificate that the cluster signs, and renews it. With ACME, this certificate is used until AcmeOrders
+// replaces it. A certificate from ACME outlives its route, because ACME servers limit new orders.
 
 import { namedDirectory } from '../http/order-plan.ts'
 import { routeTable } from '../http/route-table.ts'
@@ -16,9 +16,9 @@ import {
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 
-/** A certificate takes a few milliseconds, in which the leader does nothing else. */
+/** Creating a certificate blocks the leader for a few milliseconds. */
 const CHANGES_AT_ONCE = 20
-/** Timers do not follow the wall clock when it is set. */
+/** Wake up at least this often, because timers do not notice when the wall clock is set. */
 const CLOCK_CHECK_MS = 30_000
 
 export class CertificateController implements Controller {

@@ -1,6 +1,5 @@
-// Creates the proxy's service with the first route, keeps it as the cluster's settings say, and removes it with the last
-// route. Also makes back ends of services whose labels became routes later, by a setting or an upgrade, and of
-// services that the routes of others ask.
+// Creates the proxy's service with the first route, keeps it in line with the cluster's settings, and removes it with the last route. Also
+// marks services as back ends if a setting or an upgrade has turned their labels into routes, or if the routes of other services call them.
 
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import type { Service } from '../../api/objects.ts'

@@ -1,5 +1,5 @@
-// The leader's loop that asks ACME servers when their certificates should be renewed (RFC 9773). A server that is about to
-// revoke a certificate says so here. Only the time of renewal is stored, so a new leader asks about each certificate anew.
+// The leader's loop that asks ACME servers when their certificates should be renewed (RFC 9773). A server that is about to revoke a
+// certificate announces it this way. Only the renewal time is stored, so a new leader asks about each certificate again.
 
 import { X509Certificate } from 'node:crypto'
 import { acmeSettings } from '../../api/http/acme-settings.ts'
@@ -15,14 +15,14 @@ import type { AcmeOrdersOptions } from './acme-orders.ts'
 
 const HOUR_MS = 3_600_000
 const ASK_AFTER_MS = { least: HOUR_MS, usual: 6 * HOUR_MS, most: 24 * HOUR_MS }
-/** A new certificate is asked about within this time. */
+/** The server is asked about a new certificate within this time. */
 const ROUND_MS = 10 * 60_000
-/** Between two requests, so that a thousand hosts are no burst. */
+/** Pause between two requests, so that a thousand hosts do not cause a burst. */
 const PAUSE_MS = 200
 
 export class RenewalWatch {
   readonly #options: AcmeOrdersOptions
-  /** By host, not by certificate: a server that wants every new certificate renewed at once gets one order an hour. */
+  /** Keyed by host, not by certificate, so that a server that wants each new certificate renewed at once gets only one order an hour. */
   readonly #askAtMs = new Map<string, number>()
 
   constructor(options: AcmeOrdersOptions) {
@@ -40,7 +40,7 @@ export class RenewalWatch {
   async #round(signal: AbortSignal): Promise<void> {
     const { view, clock, log } = this.#options
     for (const [host, atMs] of this.#askAtMs) if (atMs <= clock.nowMs()) this.#askAtMs.delete(host)
-    // A server that hangs would otherwise cost its time limit for each of its hosts.
+    // Skip a server after its first failure, or a hanging server would cost one timeout for each of its hosts.
     const failed = new Set<string>()
     for (const [host, routes] of routeTable(view)) {
       const stored = view.get('certificate', `${HOST_PREFIX}${host}`)
@@ -57,7 +57,7 @@ export class RenewalWatch {
     }
   }
 
-  /** Returns the time until the next question. */
+  /** Returns the time until the next request. */
   async #ask(host: string, { id, issuer, certPem }: Certificate, signal: AbortSignal): Promise<number> {
     const { view, proposer, acme, clock, log } = this.#options
     const settings = acmeSettings(view.cluster()?.spec, issuer)

@@ -1,5 +1,4 @@
-// Sends the sites, with their private keys, to the nodes that run the HTTP proxy and to no others: all sites first,
-// then the changed ones.
+// Sends the sites, with their private keys, to the nodes that run the HTTP proxy and to no others: all sites first, then only changes.
 
 import { isDeepStrictEqual } from 'node:util'
 import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
@@ -66,7 +65,7 @@ export class SiteDispatch implements SiteFeed {
     const nodes = new Set(tasks.filter(hasEndpoints).map(({ nodeId }) => nodeId))
     const change = this.#refresh()
     const settings = proxySettings(view.cluster()?.spec)
-    // The sites of an older worker depend on the settings.
+    // Send all sites again, because those for an older worker depend on the settings.
     if (!isDeepStrictEqual(settings, this.#settings)) this.#current = new WeakSet()
     this.#settings = settings
     for (const session of sessions.values()) {
@@ -87,7 +86,7 @@ export class SiteDispatch implements SiteFeed {
     const set: Site[] = []
     for (const [host, routes] of table) {
       const whole = siteOf(view, host, routes)
-      // An older manager may lead next, and routes must not come and go with the leader.
+      // Until all managers are upgraded, send only what an older leader would send, so that routes do not change with the leader.
       const site = whole && !hasFeature(view.cluster(), 'routeSteps') ? olderSite(whole) : whole
       const json = JSON.stringify(site)
       if (!site || json === this.#sites.get(host)?.json) continue
