@@ -1,5 +1,5 @@
-// Decides whether a caller who is no admin may make a change. It checks the object that would be stored, so the kind of request does not
-// matter. Pure.
+// Decides whether a caller who is not an admin may make a change. It checks the object that would be stored, so the kind of request does
+// not matter. Pure.
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import { isAttachment } from '../../api/object-facts.ts'
@@ -28,7 +28,7 @@ export interface Asker {
 /** The kinds that stacks consist of. Apart from a stack's history, only admins change objects of other kinds. */
 type StackObject = Service | Network | Secret | Config
 
-/** As much of an object as the rules read. */
+/** The parts of an object that the rules read. */
 export type Wanted =
   | ({ readonly kind: 'service' } & Deployed)
   | Pick<Network, 'kind' | 'spec'>
@@ -40,7 +40,7 @@ const MAX_FLAGS = 10
 /**
  * @param view the whole store
  * @returns the stack that the change is in
- * @throws {CodedError} FORBIDDEN with the rule in its details; CONFLICT with an object of another stack, which it does not name
+ * @throws {CodedError} FORBIDDEN with the rule in its details; CONFLICT if another stack has an object of this name
  */
 export function authorizeChange(view: StoreView, asker: Asker, change: Change): string | undefined {
   switch (change.kind) {
@@ -91,7 +91,7 @@ export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, s
   const added = without(violations, before)
   if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
   const lock = violations.find(isLocking)
-  // An admin's label may limit what locks the service, as the role of a Docker socket does.
+  // A label set by an admin may restrict a privilege of the service, such as the role of a Docker socket. A rollback must not drop it.
   const losesLimit = without(before, violations).some(({ rule }) => rule === 'label')
   if (lock && (update.kind === 'deploy' || losesLimit))
     throw forbidden(wanted, lock, {
@@ -113,7 +113,7 @@ export function authorizeRemoval(view: StoreView, asker: Asker, object: StackObj
     throw new CodedError('FAILED_PRECONDITION', `${object.kind} ${object.spec.Name} is in use outside its stack`)
 }
 
-/** The volume stays on its nodes with its options, and only the spec tells managers of them. */
+/** Refuses to drop a volume with a driver or options: the volume stays on its nodes, and managers know its options only from the spec. */
 function requireDriversKept({ kind, spec }: Service, next: ServiceSpec): void {
   const kept = new Set(namedVolumes(next).map(({ Source }) => Source))
   const dropped = namedVolumes(spec).find(
@@ -162,7 +162,7 @@ function without(violations: readonly Violation[], others: readonly Violation[])
   return violations.filter((violation) => !keys.has(violationKey(violation)))
 }
 
-/** One command for all that an exception can allow spares the admin a round for each. */
+/** Collects the flags of all violations that an exception can allow, so that the admin needs only one command. */
 function withAllFlags(first: Violation, all: readonly Violation[]): Violation {
   const flags = [...new Set(all.flatMap(({ flag }) => flag ?? []))].slice(0, MAX_FLAGS)
   return first.flag ? { ...first, flag: flags.join(' ') } : first

@@ -1,5 +1,5 @@
-// Decides which writes to a stack's history a caller who is no admin may make. The leader checks the services of a release again when it
-// applies each step, with the rights of the release's asker. So what matters here is that nobody stores a release in another's name.
+// Decides which writes to a stack's history a non-admin may make. When the leader applies a step, it checks the service again with the
+// rights of the user who requested the release. So this file mainly ensures that nobody stores a release in another user's name.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Release, Revision } from '../../api/objects.ts'
@@ -44,7 +44,7 @@ function isDeployment(object: Release | Revision): boolean {
   return object.kind === 'release' && (object.cause === 'deploy' || object.cause === 'restore')
 }
 
-/** An operator brings no spec of his own. His request only records the ones that run, before it replaces them. */
+/** An operator cannot supply a new spec. An operator's request only records the running specs before it replaces them. */
 function mayAddRevision(view: StoreView, { rights }: Asker, { stack, spec }: Revision): boolean {
   if (stackIn(spec) !== stack) return false
   return may(rights, 'deploy') || isDeepStrictEqual(view.byName('service', spec.Name ?? '')?.spec, spec)
@@ -62,7 +62,7 @@ function mayAddRelease(view: StoreView, { caller, rights }: Asker, release: Rele
     case 'change':
     case 'scale':
     case 'found':
-      // Without an asker, the leader would act as an admin, so such a release must leave nothing to do.
+      // A release without a requesting user would be applied with admin rights, so it must have no steps left to apply.
       return asker === undefined && !rollsBackOnFailure && steps.every(({ state }) => state !== 'waiting')
     case 'take-back':
       return false

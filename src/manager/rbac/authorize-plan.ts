@@ -1,4 +1,4 @@
-// Checks the steps of a deployment before the first is made, so that a stack which breaks a rule changes nothing.
+// Authorizes all steps of a deployment before the first is applied, so that a stack that breaks a rule changes nothing.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
@@ -28,12 +28,12 @@ export function authorizePlan(
   const check = (action: PlannedAction): void => {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
-    // The client keeps a surplus network, secret or config that it cannot remove.
+    // Only the removal of services is checked: the client skips a surplus network, secret or config that it cannot remove.
     if (Action === 'remove' && stored?.kind === 'service') authorizeRemoval(whole, asker, stored)
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
       authorizeWanted(whole, asker, wanted(action), stored)
   }
-  // Other refusals come first, so that no admin grants an exception to a stack that fails anyway.
+  // Report other refusals first, so that no admin grants an exception to a stack that would fail anyway.
   let allowable: Error | undefined
   for (const action of actions) {
     try {

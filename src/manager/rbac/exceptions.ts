@@ -8,7 +8,7 @@ import { CodedError } from '../../lib/errors.ts'
 export const NO_EXCEPTIONS: Exceptions = { networks: [], hosts: [], ports: [], folders: [], secrets: [], configs: [] }
 export const READ_ONLY_SUFFIX = ':ro'
 
-/** Whoever reads one of these, or a folder above it, has the node or the data of other stacks. */
+/** Read access to one of these folders, or to a parent folder, gives control of the node or the data of other stacks. */
 const SYSTEM_FOLDERS: readonly string[] = [
   '/dev',
   '/proc',
@@ -20,7 +20,7 @@ const SYSTEM_FOLDERS: readonly string[] = [
   '/var/lib/swarmd',
   '/var/run',
 ]
-/** Whoever writes to one of these runs programs on the node. */
+/** Write access to one of these folders allows running programs on the node. */
 const PROGRAM_FOLDERS: readonly string[] = ['/bin', '/boot', '/etc', '/lib', '/lib64', '/sbin', '/usr', '/var/spool']
 const FOLDER = /^(\/[\w.@+=,~-]+)+$/
 const MAX_FOLDER_LENGTH = 1_024
@@ -31,7 +31,7 @@ export interface PortRange {
   readonly last: number
 }
 
-/** Each returns the one spelling in which an exception is stored. */
+/** Each function returns the canonical form in which an exception is stored. */
 const SPELLINGS: { readonly [Kind in keyof Exceptions]: (text: string) => string } = {
   networks: (name) => {
     if (['host', 'bridge', 'none'].includes(name)) refuse('network', name, "it is the node's own")
@@ -87,19 +87,19 @@ export function allowsPorts({ ports }: Exceptions, wanted: PortRange): boolean {
     .some(({ protocol, first, last }) => protocol === wanted.protocol && first <= wanted.first && wanted.last <= last)
 }
 
-/** Whether two ports or ranges, as exceptions spell them, have a port in common. */
+/** Whether two ports or ranges in canonical form have a port in common. */
 export function portsOverlap(one: string, other: string): boolean {
   const [a, b] = [rangeOf(one), rangeOf(other)]
   return a !== undefined && a.protocol === b?.protocol && a.first <= b.last && b.first <= a.last
 }
 
-/** The engine follows links, so no other spelling than a slash at the end counts as the same folder. */
+/** The path must match exactly, apart from a trailing slash, because the engine follows symbolic links. */
 export function allowsFolder({ folders }: Exceptions, source: string, isReadOnly: boolean): boolean {
   const path = source.replace(/\/$/, '')
   return FOLDER.test(path) && (folders.includes(path) || (isReadOnly && folders.includes(`${path}${READ_ONLY_SUFFIX}`)))
 }
 
-/** Why no stack can be allowed this folder; undefined if one can. */
+/** Why this folder cannot be allowed for any stack; undefined if it can. */
 export function folderProblem(folder: string): string | undefined {
   const path = pathOf(folder)
   if (path.length > MAX_FOLDER_LENGTH || !(FOLDER.test(path) || path === '/') || /\/\.\.?(\/|$)/.test(path))
@@ -113,7 +113,7 @@ export function folderProblem(folder: string): string | undefined {
   return undefined
 }
 
-/** Whether those who may use `outer` could replace `inner` by a link. */
+/** Whether a user with access to `outer` could replace `inner` by a symbolic link. */
 export function undermines(outer: string, inner: string): boolean {
   return !outer.endsWith(READ_ONLY_SUFFIX) && isBelow(pathOf(inner), outer)
 }

@@ -1,4 +1,4 @@
-// The proposers of callers. Every write of the API passes one, so a handler cannot forget a rule.
+// Proposers that enforce a caller's rights. Every write of the API goes through one, so a handler cannot forget a rule.
 
 import type { StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
@@ -32,7 +32,7 @@ export function guardedProposer(proposer: Proposer, view: StoreView, caller: Cal
   }
 }
 
-/** No rule binds an admin. But if he is a user, the store refuses his write when that user changes before it is applied. */
+/** No rules apply to an admin. But if the admin is a stored user, the write is refused if that user changes before it is applied. */
 export function adminProposer(proposer: Proposer, view: StoreView, caller: Caller, clock: Clock): Proposer {
   const { identity } = caller
   if (identity.kind !== 'user') return proposer

@@ -1,5 +1,5 @@
 // The values in specs that restricted callers do not see. Docker's clients change a service by posting its whole spec back, so the same
-// walk through a spec hides values and puts them back.
+// traversal of a spec both hides values and restores them.
 
 import { hookValues } from '../../api/hooks/hook-fields.ts'
 import { hasRole, type Rights } from '../../api/rbac/rights.ts'
@@ -15,7 +15,7 @@ type Visit = (place: string, value: string, kind: 'plain' | 'credential' | 'envi
 
 const CREDENTIAL_NAME =
   /passw|passphrase|(?<![a-z])((db|admin|root|user)?(pass|pwd?)|psk|creds?)(?![a-z])|secret|token|credential|authoriz|(api|access|private)[-_.]?key|(basic|digest)_?auth(?!\.(realm|headerfield|removeheader)$)|request-?headers?\.|^traefik\..*\.plugin\./i
-/** a password hash, a URL with a login, an assignment to a password, an HTTP credential, a rule that asks for one, or a key */
+/** Matches password hashes, URLs with a login, password assignments, HTTP credentials, routing rules that test for one, and keys. */
 const CREDENTIAL_VALUE =
   /\$(2[abxy]?|apr1|[156y]|argon2\w*)\$|\{S?SHA\}|:\/\/[^\s/@]{1,512}@|(pass(word|wd)?|pwd|secret|token|key)=|\b(bearer|basic) [\w+/=.-]{8}|\b(Headers?|Query)(Regexp)?\(|PRIVATE KEY-|SWM(TKN|KEY)-/i
 /** Any driver can define an option for a password, so only known options are shown. */
@@ -60,8 +60,8 @@ export function hiddenValues(spec: ServiceSpec, rights: Rights): readonly string
 
 /**
  * Puts the stored values back into a spec that a caller has read and posted again.
- * @throws {CodedError} INVALID_PARAMETER if nothing is stored in the place of a HIDDEN; FORBIDDEN if a caller below deployer sends a value
- *   of his own in a hidden place, even the stored one, because the answer would confirm a guess
+ * @throws {CodedError} INVALID_PARAMETER if a HIDDEN has no stored value; FORBIDDEN if a caller below deployer sends any value for a hidden
+ * field, even the stored one, because success would confirm a guess
  */
 export function withHiddenValues(posted: ServiceSpec, stored: ServiceSpec | undefined, rights: Rights): ServiceSpec {
   if (rights.role === 'admin') return posted

@@ -1,12 +1,12 @@
-// Managers know nothing of a volume that was made by hand or left behind with options such as `o=bind`. So they note which volumes a
-// deployer has named, and the worker looks at the engine's volume before it mounts one.
+// Managers do not know about volumes that were created manually or left behind with options such as `o=bind`. So they record which volumes
+// a deployer has named, and the worker inspects the engine's volume before it mounts one of them.
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 
-/** The field of a service that gets this spec. A source stays in it for as long as a rollback could bring its mount back. */
+/** The `plainVolumes` field for a service that gets this spec. A source stays listed as long as a rollback could restore its mount. */
 export function plainVolumes(
   { role }: Rights,
   spec: ServiceSpec,

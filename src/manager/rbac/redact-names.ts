@@ -1,4 +1,4 @@
-// Managers write their texts for admins: "port 80 is in use by service blog_web". This takes the names and ids of hidden objects out of them.
+// Removes the names and ids of hidden objects from texts that managers write for admins, such as "port 80 is in use by service blog_web".
 
 import type { StoreObject } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
@@ -16,7 +16,7 @@ export function redactNames(view: StoreView, rights: Rights, text: string): stri
   const { stacks } = rights
   if (stacks === undefined) return text
   return text.replace(NAME, (whole, kind: string | undefined, word: string) => {
-    // Somebody may have named a service `node` or `failed`.
+    // A plain word is a name only after a kind such as "service", because a service may be named `node` or `failed`.
     const isName = kind !== undefined || !/^([A-Za-z]+|\d+)$/.test(word)
     const found = [...withId(view, word), ...(isName ? withName(view, word) : [])]
     const isOfRemovedService =
@@ -30,7 +30,7 @@ function withId(view: StoreView, word: string): readonly StoreObject[] {
   return [...KINDS_WITH_NAMES, 'task' as const].flatMap((kind) => view.get(kind, word) ?? [])
 }
 
-/** A task's name and a route's host stand for their services. */
+/** The objects with this name. A task's name and a route's host resolve to their services. */
 function withName(view: StoreView, word: string): readonly StoreObject[] {
   return [
     ...KINDS_WITH_NAMES.map((kind) => view.byName(kind, word)),

@@ -1,5 +1,5 @@
-// Takes from a visible object what a restricted caller must not read. What changes is a copy, so the caches of render.ts, which are
-// keyed by object, never give one role the text of another.
+// Removes from a visible object what a restricted caller must not read. It changes a copy, so the caches in render.ts, which are keyed by
+// object, never give one role the JSON of another.
 
 import type { StandsFor } from '../../api/hooks/step-job.ts'
 import type {
@@ -33,7 +33,7 @@ import {
 } from './hidden-values.ts'
 import { shownOrderText, withoutValues } from './shown-texts.ts'
 
-/** Of the rights, a rule may depend only on what `copiesFor` looks at, because the copies are cached by that. */
+/** A rule may depend only on those rights that `copiesFor` reads, because the copies are cached by them. */
 const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], rights: Rights) => ObjectsByKind[K] } = {
   cluster,
   node,
@@ -67,13 +67,13 @@ export function redacted<T extends StoreObject>(object: T, rights: Rights): T {
   return copy as T
 }
 
-/** Whoever sees the environment may also read logs. */
+/** A caller who sees the environment may also read logs, so three caches are enough. */
 function copiesFor(rights: Rights): Copies {
   if (seesEnvironment(rights)) return COPIES.environment
   return may(rights, 'logs') ? COPIES.logs : COPIES.neither
 }
 
-/** The settings that decide how a stack is deployed. The others name people, backups, ACME accounts and programs. */
+/** The settings that affect how a stack is deployed. The others are hidden: they name users, backups, ACME accounts and programs. */
 const SHOWN_SETTINGS: ReadonlySet<string> = new Set([
   CLUSTER.taskSocket.label,
   CLUSTER.hostAccess.label,

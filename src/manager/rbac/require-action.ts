@@ -1,4 +1,4 @@
-// Refuses an action that a caller's role does not include, with a text that tells him whom to ask for what.
+// Refuses an action that the caller's role does not include, with a message that says how an admin can allow it.
 
 import type { Caller } from '../../api/rbac/caller.ts'
 import { LOCAL_DOCKER } from '../../api/rbac/local-docker.ts'
@@ -6,15 +6,15 @@ import { ACTIONS, type Action, may, type Rights } from '../../api/rbac/rights.ts
 import { SOCKET_ROLE_LABEL } from '../../api/rbac/socket-role.ts'
 import { forbidden } from './rights-of.ts'
 
-/** It does not advise the role admin, because an admin is root on every node. */
+/** This advice does not suggest the admin role, because an admin is root on every node. */
 const INSTEAD_OF_ENGINE = `Run login, build and push on your own machine ("${LOCAL_DOCKER} login", or set DOCKER_AUTH_CONFIG); declare containers and volumes in a stack file`
 
 const OF_ENGINE = /^\/(auth|build|commit|containers|images|session|grpc|volumes)\b/
 
 interface Asked {
-  /** begins the message, where the request does not say by itself that it needs the action */
+  /** prefix for the message, if it is not obvious why the request needs the action */
   readonly why?: string
-  /** of the request, without version */
+  /** the request's path, without the API version */
   readonly path?: string
 }
 

@@ -1,4 +1,4 @@
-// A command in a task has all rights of that task.
+// Checks that a task is confined to its stack, because a command that runs in a task has all rights of that task.
 
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
@@ -7,7 +7,7 @@ import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
 import { forbidden, isLocking, scopeOf } from './rules/violation.ts'
 
 /**
- * Call this before a caller who is no admin runs a command in the task. It checks the task's own spec, which may be older than its service's.
+ * Call this before a non-admin runs a command in the task. It checks the task's own spec, which may be older than its service's.
  * @param view the whole store
  * @throws {CodedError} FORBIDDEN if the task reaches its node or another stack
  */

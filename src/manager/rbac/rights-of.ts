@@ -1,4 +1,4 @@
-// Reads a caller's rights from the store. In doubt, he has none.
+// Reads a caller's rights from the store. When in doubt, the caller has none.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Caller, Identity } from '../../api/rbac/caller.ts'
@@ -51,7 +51,7 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   const again = `"swarmctl context export ${name}" on a manager makes a new one`
   const cluster = view.cluster()
   const user = userNamed(view, name)
-  // Below the level of roles, a revocation removes the user, and there is no `user create`.
+  // Before the cluster supports roles, a revocation removes the user and `user create` does not exist, so this advice would be wrong.
   if (!user && hasFeature(cluster, 'rbac')) {
     throw forbidden(
       'revoked',

@@ -17,7 +17,7 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   cluster: () => true,
   node: () => true,
   service: isLabelled,
-  // A task follows its service into another stack, and outlives it.
+  // A task belongs to its service's current stack. After the service is removed, the task's own labels decide.
   task: ({ serviceId, serviceLabels }, rights, view) =>
     sees(rights, (view.get('service', serviceId)?.spec.Labels ?? serviceLabels)[STACK_LABEL]),
   network: seesNetwork,
@@ -61,7 +61,7 @@ function seesCertificate({ id }: Certificate, rights: Rights, view: StoreView): 
   return rights.stacks === undefined || entries.some(({ service }) => isLabelled(service, rights, view))
 }
 
-/** A folder, or a volume that was made by hand, has no stack's label. It belongs to the stacks whose services use it. */
+/** A folder or a manually created volume has no stack label. It belongs to the stacks whose services use it. */
 function seesVolume(volume: Volume, rights: Rights, view: StoreView): boolean {
   const { spec, slots, guest } = volume
   if (isLabelled(volume, rights, view)) return true

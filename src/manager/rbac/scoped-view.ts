@@ -1,5 +1,5 @@
 // The store as a restricted caller sees it: objects of other stacks do not exist. Handlers that read such a view filter their lists, and
-// answer for a hidden object as for an absent one, without knowing about roles.
+// treat a hidden object as absent, without knowing about roles.
 
 import type {
   Cluster,
@@ -43,7 +43,7 @@ export function visibleView(view: StoreView, rights: Rights): StoreView {
   return rights.role === 'admin' ? whole : new ScopedView(whole, rights, (object) => object)
 }
 
-/** The store behind a view, for what depends on everybody's objects, such as the room on a node. Pass texts from it through `redactedText`. */
+/** The whole store behind a view, for results that depend on all objects, such as free resources. Pass texts through `redactedText`. */
 export function wholeView(view: StoreView): StoreView {
   return view instanceof ScopedView ? view.whole : view
 }
@@ -75,7 +75,7 @@ export function redactedAnswer<T>(view: StoreView, answer: T, about?: Service): 
   ) as T
 }
 
-/** Runs a check that must know everybody's objects, and keeps their names out of its refusal. */
+/** Runs a check that needs all objects, and removes the names of hidden objects from its error. */
 export function checkInWhole(view: StoreView, check: (whole: StoreView) => void): void {
   try {
     check(wholeView(view))
@@ -251,7 +251,7 @@ class ScopedView implements StoreView {
   }
 }
 
-/** Removes what a visible object says about hidden ones. Most say nothing and stay the same object, whose JSON is cached. */
+/** Removes references to hidden objects from a visible one. Most objects have none and are returned as is, so their JSON stays cached. */
 function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): StoreObject {
   if (object.kind === 'release') return withShownReasons(view, rights, object)
   if (rights.stacks === undefined) return object

@@ -1,4 +1,4 @@
-// A plan is made from the objects as they are stored, or it would find changes in every hidden value. This hides those values afterwards.
+// Hides values in a finished plan. The plan itself uses the stored objects, or every hidden value would show as a change.
 
 import type { PlannedAction } from '../../api/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'

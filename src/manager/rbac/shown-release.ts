@@ -1,4 +1,4 @@
-// The reasons in a release quote the errors of tasks and the refusals of the leader, which may hold hidden values and the names of other stacks.
+// Redacts a release's reasons. They quote task errors and refusals, which may contain hidden values and names from other stacks.
 
 import type { Release } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
@@ -17,7 +17,7 @@ export function withShownReasons(view: StoreView, rights: Rights, release: Relea
   const copies = seesEnvironment(rights) ? COPIES.with : COPIES.without
   const copy = copies.get(release) ?? withoutQuotedValues(view, rights, release)
   copies.set(release, copy)
-  // Which names are hidden changes with the store. Many steps wait for the same reason.
+  // Names are redacted on each call, because the store decides which are hidden. Many steps have the same reason, so do each text once.
   const redactedTexts = new Map<string, string>()
   return withReasons(copy, (text) => {
     const shown = redactedTexts.get(text) ?? redactNames(view, rights, text)
@@ -26,7 +26,7 @@ export function withShownReasons(view: StoreView, rights: Rights, release: Relea
   })
 }
 
-/** A task of any version of a service may have caused its failure. */
+/** Checks every revision of a service, because a task of any of them may have caused the failure. */
 function withoutQuotedValues(view: StoreView, rights: Rights, release: Release): Release {
   const versions = groupBy(view.revisionsOf(release.stack), ({ spec }) => spec.Name ?? '')
   return withReasons(release, (text, service) => {

@@ -5,11 +5,11 @@ import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { HIDDEN, hiddenValues, seesEnvironment } from './hidden-values.ts'
 
-/** A shorter value, such as `1` or `info`, stands in an error for other reasons. */
+/** Shorter values, such as `1` or `info`, are not redacted, because they appear in errors by coincidence. */
 const TELLING_LENGTH = 6
-/** These errors go on with a quote from the template. */
+/** These errors continue with a quote from the template. */
 const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
-/** A client polls a release, whose reasons are compared with every version of their services. */
+/** A cache, because clients poll a release, and its reasons are compared with every revision of their services. */
 const VALUES = {
   with: new WeakMap<ServiceSpec, readonly string[]>(),
   without: new WeakMap<ServiceSpec, readonly string[]>(),
@@ -23,7 +23,7 @@ export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): 
   shown = shown.replace(/(the copy hook in [^:]*): .*/s, `$1: ${HIDDEN}`)
   const output = seesEnvironment(rights) ? -1 : shown.indexOf(BEFORE_HOOK_OUTPUT)
   if (output >= 0) shown = `${shown.slice(0, output)}${BEFORE_HOOK_OUTPUT}${HIDDEN}`
-  // The engine repeats mount options in another order.
+  // The engine quotes mount options in a different order, so the exact match above misses them.
   return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
 }
 

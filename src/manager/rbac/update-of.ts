@@ -1,4 +1,4 @@
-// Tells the updates that only scale, restart or roll back a service from those that deploy something else.
+// Classifies an update: it only scales, restarts or rolls back a service, or it deploys something new.
 
 import { serviceSpecWithDefaults } from '../../api/defaults.ts'
 import type { Service } from '../../api/objects.ts'
@@ -42,7 +42,7 @@ export function isSameSpec(a: ServiceSpec, b: ServiceSpec): boolean {
   return a === b || (specsEqual(a, b) && specsEqual(exact(a), exact(b)))
 }
 
-/** `service update` sorts the mounts. If that order were stored, scaling would replace every task, and so would the next deployment. */
+/** Keeps the stored order of mounts, which `service update` sorts. Otherwise scaling, and the next deployment, would replace all tasks. */
 export function withStoredOrder(current: Service, spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task, Mode } = current.spec
   const { Mounts, Ulimits } = task?.ContainerSpec ?? {}
@@ -56,7 +56,7 @@ function byTarget(mounts: readonly MountSpec[]): readonly MountSpec[] {
   return mounts.toSorted((a, b) => compareText(a.Target ?? '', b.Target ?? ''))
 }
 
-/** Clients post the whole spec back: some with its defaults, and the docker CLI with sorted ulimits and mounts, and the image's short name and tag. */
+/** Normalizes what clients change when they post a spec back: defaults, the order of ulimits and mounts, and the image's name and tag. */
 function comparable(spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate = {}, Mode = {}, ...rest } = serviceSpecWithDefaults(spec)
   const { Ulimits = [], Mounts = [], ...container } = TaskTemplate.ContainerSpec ?? {}
@@ -87,7 +87,7 @@ function spelledOut(image: string): string {
   return `${registryOfImage(image)} ${tagged.replace(/^(docker\.io\/)?(library\/(?!.*\/))?/, '')}`
 }
 
-/** `specsEqual` takes an empty value for an absent one, but a label or an option can act by its name alone. */
+/** `specsEqual` treats an empty value as absent, but a label or an option can have an effect even with an empty value. */
 function exact(value: unknown, field = ''): unknown {
   if (Array.isArray(value)) return value.map((item) => exact(item))
   if (!isRecord(value)) return value

@@ -1,5 +1,5 @@
-// Where users are kept. Below feature level 9 they are labels of the cluster, and all are admins; from then on they are objects. The
-// functions here read and write both forms, so that no caller depends on whether the labels have been converted yet.
+// Stores users. Below feature level 9 they are labels of the cluster, and all are admins; from then on they are objects. The functions here
+// read and write both forms, so that no caller depends on whether the labels have been converted yet.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Meta, User } from '../../api/objects.ts'
@@ -12,7 +12,7 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 import { trustDigests } from '../trust/trusted-roots.ts'
 
-/** A user who is still a label has the `meta` of the cluster. */
+/** A user who is still stored as a label has the `meta` of the cluster. */
 export type KnownUser = UserRecord & { readonly meta: Meta }
 
 export function userNamed(view: StoreView, name: string): KnownUser | undefined {

@@ -1,14 +1,14 @@
-// Walks a spec along a table that has a verdict for each of its fields, so that a new field does not compile until someone has checked it.
+// Checks a spec against a table with a rule for each field, so that a new field does not compile until it has a rule.
 
 import { isBlank } from '../../../api/spec-equality.ts'
 import type { Rule, Scope, Violation } from './violation.ts'
 
-/** The verdict for a field whose every value stays inside the stack, or which the check of the enclosing object reads. */
+/** The rule for a field that is harmless with any value, or that the enclosing object's check covers. */
 export const ANY = 'any'
 
 type FieldCheck<Value> = (value: Value, scope: Scope) => readonly Violation[]
 
-/** Only a field without named fields of its own can be ANY. */
+/** The rule for a field. A field with named subfields cannot be ANY: it needs a rule for each of them. */
 type Verdict<Value> = Value extends readonly (infer Item)[]
   ? Verdict<Item>
   : Value extends object
@@ -38,7 +38,7 @@ function check(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Viol
   })
 }
 
-/** The verdict for a field that is for admins, unless it is empty or has one of the `harmless` values. */
+/** The rule for a field that only admins may set, unless it is empty or has one of the `harmless` values. */
 export function only(rule: Rule, does: string, ...harmless: readonly unknown[]): FieldCheck<unknown> {
   return (value) => (isBlank(value, '') || harmless.includes(value) ? [] : [{ rule, does, detail: value }])
 }

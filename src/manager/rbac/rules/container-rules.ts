@@ -1,4 +1,4 @@
-// What a deployer's container may be: one with Docker's default confinement, and with the secrets and configs of its own stack.
+// Rules for a deployer's containers: Docker's default confinement, and only secrets and configs of their own stack.
 
 import { builtPrefix, mayNameBuiltImage } from '../../../api/images/built-image.ts'
 import type { ContainerSpec, Labels, Privileges } from '../../../api/spec.ts'
@@ -30,13 +30,13 @@ const SAFE_SYSCTLS: ReadonlySet<string> = new Set([
   'net.ipv6.conf.all.disable_ipv6',
 ])
 
-/** The others, such as `rtprio` and `nice`, put a process ahead of the node's own. */
+/** Other ulimits, such as `rtprio` and `nice`, could give a process priority over the node's own processes. */
 const SAFE_ULIMIT = /^(as|core|cpu|data|fsize|locks|memlock|msgqueue|nofile|nproc|rss|sigpending|stack)$/
 
 /** swarmd, the engine and Compose trust these labels of a container. */
 const RESERVED_LABEL = /^(io\.swarmctl|com\.docker\.(swarm|compose))(\.|$)/i
 
-/** The engine takes these for the id of an image, or for its beginning. */
+/** The engine interprets such a name as an image id or its prefix. */
 const IMAGE_ID = /^(sha256:)?[0-9a-f]+$/
 
 const FILE = { Name: ANY, UID: ANY, GID: ANY, Mode: ANY } as const
@@ -105,7 +105,7 @@ function labelViolations(labels: Labels, { stack }: Scope): readonly Violation[]
     .map(([name, detail]) => ({ rule: 'label', does: `gives its containers the label ${name}`, detail }))
 }
 
-/** The API itself refuses an id that names nothing. */
+/** An unknown id passes here, because the API refuses it later. */
 function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => readonly Violation[] {
   return (id, { view, stack, exceptions }) => {
     const spec = view.get(kind, id)?.spec

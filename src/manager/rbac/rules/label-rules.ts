@@ -1,4 +1,4 @@
-// The labels that swarmd gives a meaning. The table of settings says which role may set each.
+// Rules for swarmd's own labels. The table of settings says which role may set each.
 
 import { powerfulLabel } from '../../../api/container-labels.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
@@ -9,7 +9,7 @@ import { settingOf } from '../../../api/settings/table.ts'
 import type { Labels } from '../../../api/spec.ts'
 import type { Violation } from './violation.ts'
 
-/** An unknown label is for admins, because a later version may give it a meaning. */
+/** Only admins may set an unknown label, because a later version may give it a meaning. */
 export function settingViolations(scope: SettingScope, labels: Labels): readonly Violation[] {
   return Object.entries(labels)
     .filter(([label, text]) => roleFor(scope, label, text) === 'admin')

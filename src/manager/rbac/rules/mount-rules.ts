@@ -1,4 +1,4 @@
-// What a deployer may mount: memory, plain volumes of his stack, and the folders that an admin has allowed.
+// What a deployer may mount: tmpfs, plain volumes of the stack, and the folders that an admin has allowed.
 
 import type { Driver, Labels, MountSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -52,7 +52,7 @@ export function mountViolations(mount: MountSpec, scope: Scope): readonly Violat
   ]
 }
 
-/** Only the allowed folder itself: whoever writes to it can turn any path below it into a link to `/`. */
+/** Only the allowed folder itself may be mounted: anyone who can write to it can turn a path below it into a symbolic link to `/`. */
 function bindViolations({ Source = '', ReadOnly = false }: MountSpec, { exceptions }: Scope): readonly Violation[] {
   if (allowsFolder(exceptions, Source, ReadOnly)) return []
   const folder = `${Source.replace(/(.)\/$/, '$1')}${ReadOnly ? READ_ONLY_SUFFIX : ''}`
@@ -72,7 +72,7 @@ export function isPlain({ Name, Options = {} }: Driver = {}): boolean {
   return (Name || 'local') === 'local' && Object.keys(Options).length === 0
 }
 
-/** With the option `bind`, the kernel ignores the type. */
+/** Whether the volume is on a network file system. It is not if it has the option `bind`, because the kernel then ignores the type. */
 export function isRemote({ Name, Options: { type = '', o = '' } = {} }: Driver = {}): boolean {
   return (Name || 'local') === 'local' && NETWORK_FILE_SYSTEM.test(type) && !/bind|\{\{/.test(o)
 }

@@ -9,7 +9,7 @@ export interface NamePattern {
   readonly suffix: string
   /** true: `prefix` is the only expansion */
   readonly isFixed: boolean
-  /** Both methods may say yes in doubt. */
+  /** Both methods may return true when unsure. */
   matches(name: string): boolean
   overlaps(other: NamePattern): boolean
 }
@@ -32,7 +32,7 @@ export function namePattern(text: string, { Name = '' }: ServiceSpec): NamePatte
     if (other.isFixed) return matches(other.prefix)
     if (isFixed) return other.matches(prefix)
     const beginsAlike = prefix.startsWith(other.prefix) || other.prefix.startsWith(prefix)
-    // Without a beginning, every name would count as a match.
+    // A pattern with an empty prefix would match every name.
     return other.prefix !== '' && beginsAlike && (suffix.endsWith(other.suffix) || other.suffix.endsWith(suffix))
   }
   return { prefix, suffix, isFixed, matches, overlaps }

@@ -1,4 +1,4 @@
-// Which networks a deployer's service may join, and which names it may have where services of other stacks ask for names.
+// Which networks a deployer's service may join, and which DNS names it may have on networks that it shares with other stacks.
 
 import { isNodeLocal } from '../../../api/node-local-network.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
@@ -18,7 +18,7 @@ export const ATTACHMENT: Fields<NetworkAttachmentConfig> = {
   DriverOpts: only('network-option', 'gives options to a network driver'),
 }
 
-/** The API itself refuses a network that does not exist. */
+/** An unknown network passes here, because the API refuses it later. */
 function targetViolations(target: string, scope: Scope): readonly Violation[] {
   const network = scope.view.get('network', target)
   if (!network)
@@ -35,7 +35,7 @@ function isOwn(network: Network, { stack }: Scope): boolean {
   return stackIn(network.spec) === stack && !isNodeLocal(network)
 }
 
-/** Whether the stack's services can reach the service anyway. */
+/** Whether the service is in the stack, or on a network that the stack is allowed to join. */
 export function isNeighbour({ spec }: Pick<Service, 'spec'>, { view, stack, exceptions }: Scope): boolean {
   const isShared = ({ Target = '' }: NetworkAttachmentConfig): boolean =>
     exceptions.networks.includes(view.get('network', Target)?.spec.Name ?? '')
@@ -66,7 +66,7 @@ export function sharedNetworkViolations(spec: ServiceSpec, scope: Scope): readon
   })
 }
 
-/** Any other name could be one of the Internet, or one that another stack will need. */
+/** Only the stack's own names are allowed. Any other could shadow a name on the Internet, or one that another stack will need. */
 function nameProblem(name: string, spec: ServiceSpec, taken: ReadonlySet<string>, scope: Scope): string | undefined {
   const pattern = namePattern(name, spec)
   const isOwnName =
@@ -76,12 +76,12 @@ function nameProblem(name: string, spec: ServiceSpec, taken: ReadonlySet<string>
   return taken.has(name.toLowerCase()) ? 'where it means a service of another stack' : undefined
 }
 
-/** Stack files give this alias on every network. */
+/** Whether the name is the service's name in its stack file, which stack files add as an alias on every network. */
 function isShortName(name: string, spec: ServiceSpec): boolean {
   return spec.Name === `${stackIn(spec)}_${name}`
 }
 
-/** A client asks all its networks, so a name on the shared one also hides a name on the others. */
+/** A client resolves names on all its networks, so a name on the shared network can also shadow a name on its other networks. */
 function namesKnownTo(clients: readonly Service[], shared: Network, { view, stack }: Scope): ReadonlySet<string> {
   const stacksOn = new Map<string, Set<string | undefined>>()
   for (const { spec } of clients)
@@ -91,7 +91,7 @@ function namesKnownTo(clients: readonly Service[], shared: Network, { view, stac
   for (const [id, stacks] of stacksOn) {
     for (const { spec } of view.servicesUsingNetwork(id)) {
       if (stackIn(spec) === stack) continue
-      // The name server answers with the client's own service first.
+      // The name server prefers a service of the client's own stack, so such a name cannot be shadowed.
       const isSafe = (name: string): boolean =>
         id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
       const Aliases = attachmentsOf(spec).flatMap((one) => (one.Target === id && one.Aliases) || [])

@@ -73,7 +73,7 @@ function subnetViolations(text: string): readonly Violation[] {
   return [{ rule: 'network-option', does: `has the subnet ${text}, which is public or wider than a /16 (IPv6: /48)` }]
 }
 
-/** Routes and the cluster's ACME settings take the newest version of a name, whoever has made it. */
+/** Routes and the cluster's ACME settings use the newest version of a name, whichever stack has created it. */
 function versionViolations(
   kind: 'secret' | 'config',
   { Name = '', Labels = {} }: SecretSpec,

@@ -1,4 +1,4 @@
-// A published port opens a port of the nodes, so each needs an exception, and none may be shared with another stack.
+// A published port is opened on the nodes, so each needs an exception, and none may be shared with another stack.
 
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
@@ -8,7 +8,7 @@ import { stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
 export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
-  // A port that an admin has published on 127.0.0.1 is another violation than the same port on all addresses.
+  // Include mode and addresses, so that a deployer cannot open on all addresses a port that an admin has published on 127.0.0.1.
   return (EndpointSpec?.Ports ?? []).flatMap((port) =>
     numberViolations(port, scope).map((violation) => ({
       ...violation,

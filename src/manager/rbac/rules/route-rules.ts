@@ -1,4 +1,4 @@
-// What a deployer's labels may tell the HTTP proxy. Traefik's labels count even if the cluster ignores them, because a real Traefik may not.
+// Rules for a deployer's route labels. Traefik's labels are checked even if the cluster ignores them, because a real Traefik may not.
 
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -21,10 +21,10 @@ import type { Scope, Violation } from './violation.ts'
 /** Routers for other protocols, and servers that are not the service's tasks. */
 const BEYOND_ROUTES = /^traefik\.(tcp|udp|tls|frontend)\.|\.loadbalancer\.server\.url$/i
 const TRAEFIK = /^\s*traefik\./i
-/** Each is looked up among all services, while the leader does nothing else. */
+/** Limits the servers that routes may call, because each is looked up among all services, which blocks the leader. */
 const MAX_PEERS = 100
 
-/** Parsing the labels of all other services is the larger part of the work. */
+/** A cache, because parsing the labels of all other services is most of the work. */
 const parsed = new WeakMap<ServiceSpec, readonly Route[]>()
 
 /** The services outside the stack. */
@@ -69,7 +69,7 @@ function routesOf(spec: ServiceSpec, find: FindMiddleware): readonly Route[] {
   return routes
 }
 
-/** The router of another service may be waiting for a middleware that this one only defines. */
+/** The steps of all middlewares that the labels define, even unused ones: a router of another service may refer to them. */
 function middlewareStepsIn(labels: Labels | undefined): readonly RouteStep[] {
   const own = sharedMiddlewares([labels])
   const stepsOf = (name: string) =>
@@ -87,7 +87,7 @@ function middlewareStepsIn(labels: Labels | undefined): readonly RouteStep[] {
   )
 }
 
-/** A host belongs to one stack: a longer path, a weight or a certificate would take another's requests. */
+/** A host belongs to one stack: with a longer path, a weight or a certificate, a route could take another stack's requests. */
 function hostViolations(
   routes: readonly Route[],
   labelSets: readonly Labels[],
@@ -113,7 +113,7 @@ function hostViolations(
   })
 }
 
-/** A name also counts without the stack in front, as soon as the stack's own object is gone. */
+/** Also checks the name without the stack prefix, because a route falls back to it once the stack's own object is gone. */
 function objectViolations(
   routes: readonly Route[],
   spec: ServiceSpec,
@@ -135,7 +135,7 @@ function objectViolations(
   })
 }
 
-/** A config that an admin has named as a CA must not become a public page. */
+/** How the route uses the object, so that a deployer cannot turn a config that an admin has named as a CA into a public page. */
 function roleOf({ host, steps, options }: Route, name: string): unknown {
   const inSteps = steps.flatMap((step) => ('name' in step && step.name === name ? [step.kind] : []))
   return [host, inSteps, Object.entries(options).filter(([, value]) => value === name)]
@@ -152,7 +152,7 @@ function peersIn(steps: readonly RouteStep[]): readonly PeerStep[] {
   return [...new Map(all.map((step) => [JSON.stringify(step), step])).values()]
 }
 
-/** The proxy reaches every service, passes the lists of allowed addresses, and shows the answer to the client. */
+/** The proxy reaches every service, bypasses address allowlists and shows the answer to the client, so limit what it may call. */
 function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, scope: Scope): readonly Violation[] {
   const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
@@ -163,7 +163,7 @@ function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, sco
   return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside its stack`, detail: step }]
 }
 
-/** All services share the names of Traefik's middlewares. */
+/** The names of Traefik's middlewares are global, so stacks must not share them. */
 function traefikViolations(labels: Labels, { services }: Outside, scope: Scope): readonly Violation[] {
   if (!Object.keys(labels).some((label) => TRAEFIK.test(label))) return []
   const beyond = Object.entries(labels)
@@ -200,7 +200,7 @@ function middlewaresUsed(labels: Labels = {}): readonly string[] {
     .flatMap(([, list]) => list.split(',').map((item) => referenced(item.trim())))
 }
 
-/** A route of another stack that names its login server by an alias would ask this service instead. */
+/** Refuses a name that would make another stack's route call this service instead of its auth server, which it names by an alias. */
 function impostorViolations(spec: ServiceSpec, { services, routes }: Outside): readonly Violation[] {
   const all = [...services, { spec }]
   const isMistaken = ({ peer }: PeerStep, user: Service): boolean => {

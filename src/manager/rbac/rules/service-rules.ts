@@ -1,4 +1,4 @@
-// Everything in a service's spec that reaches beyond its stack.
+// Finds everything in a service's spec that reaches beyond its stack.
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { preStartSteps } from '../../../api/hooks/pre-start.ts'
@@ -13,7 +13,7 @@ import { nameViolations, ownsName } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
 import { volumeViolations } from './volume-rules.ts'
 
-/** The other drivers connect from the node's own network, or write to its journal. */
+/** Drivers that only write files. The others connect from the node's own network, or write to its journal. */
 const FILE_LOG_DRIVERS: readonly string[] = ['json-file', 'local', 'none']
 const FILE_LOG_OPTION = /^(max-size|max-file|compress|mode|max-buffer-size|tag|(labels|env)(-regex)?)$/
 
@@ -38,7 +38,7 @@ const TASK: Fields<TaskSpec> = {
   NetworkAttachmentSpec: only('privileges', 'attaches a container of its node'),
   Resources: { Limits: { ...RESOURCES, Pids: ANY }, Reservations: RESOURCES, SwapBytes: ANY, MemorySwappiness: ANY },
   RestartPolicy: { Condition: ANY, Delay: ANY, MaxAttempts: ANY, Window: ANY },
-  // Forbidding a constraint would keep no task off a manager: the scheduler uses every active node.
+  // Constraints are allowed: forbidding them would not keep tasks off managers, because the scheduler uses every active node.
   Placement: {
     Constraints: ANY,
     Preferences: { Spread: { SpreadDescriptor: ANY } },
@@ -91,7 +91,7 @@ function logViolations(driver: Driver): readonly Violation[] {
   return isPlain ? [] : [{ rule: 'log-driver', does: `sets up the log driver ${Name ?? ''}`, detail: Options }]
 }
 
-/** The messages of a waiting task tell the state of the other service. */
+/** A dependency outside the stack is refused, because the messages of a waiting task reveal the state of the other service. */
 function dependencyViolations({ Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
   return dependenciesOf(Labels)
     .filter(({ service: name }) => {

@@ -1,11 +1,11 @@
-// Which stack a name belongs to. `a_b_c` may be `b_c` of the stack `a` or `c` of the stack `a_b`: the longest known stack has it.
+// Decides which stack owns a name. `a_b_c` may be `b_c` in stack `a` or `c` in stack `a_b`: the longest known stack name wins.
 
 import type { Annotations } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { Scope, Violation } from './violation.ts'
 
-/** The names of the proxy and of the engine's and swarmd's own networks begin like this. */
+/** The names of the proxy, and of the engine's and swarmd's own networks, begin with these words. */
 const RESERVED_STACKS: readonly string[] = ['swarmctl', 'docker']
 
 export const OUTSIDE_STACKS: Violation = { rule: 'stack', does: `has no label ${STACK_LABEL}` }

@@ -1,4 +1,4 @@
-// A real Traefik has one set of names for all stacks. It merges services of one name, and drops routers of one name that differ.
+// In a real Traefik, all stacks share one namespace. It merges services with the same name, and drops conflicting routers.
 
 import type { Service } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -6,7 +6,7 @@ import type { Scope, Violation } from './violation.ts'
 
 const SECTION = /^traefik\.(http|tcp|udp)\.(router|service)s\.([^.]+)\.(.*)$/
 const NAMES_SERVICE = /(^|\.)(service|fallback|(services|mirrors)\[\d+\]\.name)$/
-/** Such as `api@internal`, the dashboard with every stack's routes. `noop@internal` only serves redirects. */
+/** Matches services of other providers, such as `api@internal`, the dashboard with all routes. `noop@internal` is harmless. */
 const OF_OTHER_PROVIDER = / service (?!noop@internal$).*@/
 
 export function traefikNameViolations(

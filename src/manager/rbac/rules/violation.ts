@@ -1,4 +1,4 @@
-// The rules that keep a deployer in his stack, and the refusal that names one. docs/reference/roles.md lists them.
+// The rules that confine a deployer to a stack, and the error that names a violated rule. docs/reference/roles.md lists them.
 
 import type { Exceptions } from '../../../api/rbac/records.ts'
 import type { Annotations } from '../../../api/spec.ts'
@@ -8,8 +8,8 @@ import type { StoreView } from '../../store/types.ts'
 import { NO_EXCEPTIONS } from '../exceptions.ts'
 
 /**
- * What follows if an admin has put a violation of the rule into a service. `locks`: the service's programs reach beyond the stack, so a
- * deployer may neither change them nor run commands in them. `stays`: he may change the rest of the service.
+ * What a deployer may do with a service in which an admin has violated the rule. `locks`: the service's programs reach beyond the stack, so
+ * the deployer may neither change it nor run commands in it. `stays`: the deployer may change the rest of the service.
  */
 const RULES = {
   stack: 'locks',
@@ -39,7 +39,7 @@ export interface Violation {
   readonly rule: Rule
   /** What the object does, as in "binds /srv". It never names an object of another stack that the spec does not name. */
   readonly does: string
-  /** What `does` leaves out, if a deployer must not change it either. */
+  /** Further values that are not in `does`. Changing them counts as a new violation. */
   readonly detail?: unknown
   /** the flag of `swarmctl stack allow` that would permit it */
   readonly flag?: string | undefined
@@ -61,7 +61,7 @@ export function scopeOf(view: StoreView, stack: string): Scope {
 
 const ALLOW = 'An admin can allow it: swarmctl stack allow'
 
-/** Whether an exception would end this refusal. */
+/** Whether a stack exception would allow the refused request. */
 export function isAllowable(error: unknown): error is CodedError {
   return error instanceof CodedError && error.message.includes(ALLOW)
 }
@@ -70,7 +70,7 @@ export function isLocking({ rule }: Violation): boolean {
   return RULES[rule] === 'locks'
 }
 
-/** Equal for violations that do the same. */
+/** A key that is equal for equivalent violations. */
 export function violationKey({ rule, does, detail }: Violation): string {
   return JSON.stringify([rule, does, detail], (_, value: unknown) =>
     typeof value === 'object' && value !== null && !Array.isArray(value)

@@ -1,4 +1,4 @@
-// Whose data a named volume holds. The engine gives a container whichever volume has the name, so the name is all that can be checked.
+// Decides which stack's data a named volume holds. The engine mounts whichever volume has the name, so only the name can be checked.
 
 import { namedVolumes } from '../../../api/kinds/groups.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
@@ -17,7 +17,7 @@ interface Use {
   readonly pattern: NamePattern | undefined
 }
 
-/** A mount with a template is compared with the mounts of all services, whose patterns would cost most of the time. */
+/** A cache: a mount with a template is compared with the mounts of all services, and building their patterns is slow. */
 const knownUses = new WeakMap<Service, readonly Use[]>()
 
 export function volumeViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
@@ -32,7 +32,7 @@ function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Vio
   if (!pattern) return { rule: 'foreign-volume', does: `${mounts}, whose template could name any volume` }
   const isOwnName = ownsName(scope, pattern.prefix, !pattern.isFixed)
   const badName = `${mounts}, whose name ${whyNotOwned(scope, pattern.prefix)}`
-  // A stack file labels the volumes that it defines. An external one may be anything.
+  // A stack file labels the volumes that it defines. An external volume has no such label and could hold any data.
   if (!isOwnName && VolumeOptions?.Labels?.[STACK_LABEL] !== stack) return { rule: 'foreign-volume', does: badName }
   const records = pattern.isFixed
     ? view.volumesNamed(pattern.prefix)
@@ -66,12 +66,12 @@ function usesOf(service: Service): readonly Use[] {
   return uses
 }
 
-/** Such as the backup service of an admin. */
+/** A read-only mount of the stack's volume from outside the stack, for example by an admin's backup service. */
 function isGuestReader({ ReadOnly, VolumeOptions }: MountSpec, stack: string): boolean {
   return ReadOnly === true && (stackIn(VolumeOptions) ?? stack) === stack
 }
 
-/** Claims outlast their service, so the data of a removed stack stays its own. */
+/** Claims outlast their service, so the data of a removed stack still belongs to that stack. */
 function hasForeignData({ spec, slots, guest }: Volume, stack: string): boolean {
   const isOutside = (claim: Pick<VolumeSlot, 'service' | 'stack'>): boolean =>
     claim.stack === undefined ? !claim.service.startsWith(`${stack}_`) : claim.stack !== stack
