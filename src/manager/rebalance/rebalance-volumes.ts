@@ -7,8 +7,8 @@ import { slotData } from '../volumes/slot-data.ts'
 import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
 
 /**
- * The volumes that move with the task; undefined if the task moves alone. It does if other replicas keep using its volumes, or if it joins
- * replicas that have volumes of the same names.
+ * The volumes that move with the task. undefined if the task moves alone: other replicas keep using its volumes, or it joins replicas that
+ * have volumes of the same names.
  */
 export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): VolumeGroup | undefined {
   const group = groupOfTask(view, task)
@@ -25,8 +25,8 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
 }
 
 /**
- * Whether the task stays because of its data. Volumes that would take other tasks along do not even out the nodes. A reader stays with its
- * writer. And the most senior replica never leaves its data behind, because it is the one that a scale down keeps.
+ * Whether the task must stay because of its data. Moving volumes that take other tasks along would not balance the nodes. A reader stays
+ * with its writer. And the replica with the oldest data never leaves it behind, because a scale-down keeps that replica.
  */
 export function isHeldByData(view: StoreView, task: Task): boolean {
   const mounts = trackedMounts(view, task)

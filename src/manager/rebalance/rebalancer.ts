@@ -23,13 +23,13 @@ import { carriedVolumes, movingVolume, volumeFailure } from './rebalance-volumes
 
 const KEY = 'cluster'
 /**
- * A rebalancing ends if one of its moves takes longer than this. It also ends if the service is not ready for moves for
- * longer than this, for example because a replica does not run. Otherwise it could block other rebalancings for ever.
+ * A rebalancing ends if one of its moves takes longer than this. It also ends if the service is not ready for moves for longer than this,
+ * for example because a replica does not run. Otherwise it could block other rebalancings forever.
  */
 const NO_PROGRESS_MS = 300_000
 /**
- * A rebalancing normally moves each task once at most. It ends when it has made two moves for each task and this number
- * of moves in addition, because something must be moving the tasks back.
+ * A rebalancing normally moves each task at most once. It ends after two moves per task plus this number, because something must then be
+ * moving the tasks back.
  */
 const SPARE_MOVES = 10
 
@@ -114,7 +114,7 @@ class Pass {
     this.#places += underWay.length
     this.#underWay.push(...underWay)
     if (lookAgainAtMs !== undefined) this.#lookAgainAt(lookAgainAtMs)
-    // The move of a volume replaces the task itself, and takes as long as the data needs.
+    // A volume move replaces the task on its own and has no time limit, so only count it as a move in progress.
     if (movingVolume(this.#view, service)) this.#places++
     else this.#waiting.push({ service, account })
   }
