@@ -1,5 +1,5 @@
-// The answers of old and new tasks that the leader has counted for running releases. They are not stored: the next leader reads the access
-// logs again.
+// The HTTP responses of old and new tasks that the leader has counted for running releases. The counts are not stored: the next leader
+// reads the access logs again.
 
 import type { Answers } from '../../api/http/answer-counts.ts'
 import type { StoreView } from '../store/types.ts'
@@ -7,13 +7,13 @@ import type { StoreView } from '../store/types.ts'
 export interface AnswerTally {
   readonly old: Answers
   readonly new: Answers
-  /** false while proxies still read what has happened so far */
+  /** false while proxies are still catching up with their access logs */
   readonly isCurrent: boolean
 }
 
 const OF_STORE = new WeakMap<StoreView, Map<string, AnswerTally>>()
 
-/** By `tallyKey`. `AnswerWatch` writes them, and the release controller reads them. */
+/** The tallies by `tallyKey`. `AnswerWatch` writes them, and the release controller reads them. */
 export function answerTallies(store: StoreView): Map<string, AnswerTally> {
   const tallies = OF_STORE.get(store) ?? new Map<string, AnswerTally>()
   OF_STORE.set(store, tallies)

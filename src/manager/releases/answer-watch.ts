@@ -1,4 +1,4 @@
-// While a release runs, asks the proxies how the old and the new tasks of its services answer, if a label makes that count.
+// While a release runs, gets the response counts of old and new tasks from the proxies, for services with a label that limits 5xx.
 
 import type { StreamRequest } from '../../api/dispatcher.ts'
 import { type AnswerCounts, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
@@ -22,9 +22,9 @@ export interface AnswerWatchOptions {
   readonly log: Log
 }
 
-/** The old tasks are evaluated by this time before the release too, because the first of them stop at once. */
+/** The old tasks' responses from this long before the release count too, because the first old tasks stop at once. */
 const BASELINE_MS = 300_000
-/** A release does not wait longer for a proxy that is slow to read its log. */
+/** The longest that a release waits for a proxy to catch up with its access log. */
 const CATCH_UP_MS = 15_000
 const LOOK_MS = 1_000
 const MAX_LINE_CHARACTERS = 1024 * 1024
@@ -64,7 +64,7 @@ export class AnswerWatch {
     }
   }
 
-  /** Follows each proxy, also one that starts later, until the release ends. */
+  /** Follows each proxy until the release ends, including proxies that start later. */
   async #watch(release: Release, service: string, signal: AbortSignal): Promise<void> {
     const { view, clock } = this.#options
     const key = tallyKey(release.id, service)

@@ -17,12 +17,12 @@ import { partialRelease } from './partial-release.ts'
 import { returnBase } from './return-point.ts'
 import type { StepWatches } from './step-watches.ts'
 
-/** Progress rewrites all steps, so that of a large release is stored less often. */
+/** Storing progress rewrites all steps, so the minimum time between two writes grows with the number of steps. */
 const REST_MS_PER_STEP = 1
-/** A release must fit into a transaction, beside the one that follows it. */
+/** Limits for the steps' reasons, so that a release fits into one transaction together with the next release. */
 const REASON_CHARACTERS = { each: 1_000, all: 100_000 }
 
-/** @param release the newest of its stack. If it has failed, it goes on as soon as its failed services have recovered. */
+/** @param release the newest of its stack. A failed release continues as soon as its failed services have recovered. */
 export function applyRelease(
   view: StoreView,
   release: Release,
@@ -49,14 +49,14 @@ export function applyRelease(
     state === 'applied' || (state === 'waiting' && !next.held.has(service))
   const isLate = deadlineMs <= nowMs
   const late = `not converged after ${formatDuration(release.timeoutMs * 1e6)}`
-  // A step that fails before it is applied never goes on, which is right only for a release that must be whole or nothing.
+  // At the time limit, waiting steps fail only in an all-or-nothing release, because a step that fails before it is applied never resumes.
   const isCut = (step: ReleaseStep): boolean =>
     isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
   const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
-  // The write of the release makes the store refuse a later release that was planned without these changes.
+  // Write the release too, so that the store refuses a later release that was planned without these changes.
   if (next.transactions.length > 0 && !isLate)
     return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
 
@@ -72,7 +72,7 @@ export function applyRelease(
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }
 }
 
-/** A release that must be whole or nothing goes on to its end beside a hotfix of a service that it leaves as it is. */
+/** An all-or-nothing release continues despite a hotfix to a service that the release does not change. */
 function outlastsChange(observation: Observation): boolean {
   const { release, services, rollsBack } = observation
   const others = release.steps.filter(({ action, service }) => action !== 'keep' || !services.has(service))
@@ -81,7 +81,7 @@ function outlastsChange(observation: Observation): boolean {
 
 function ended(release: Release, state: ReleaseState, nowMs: number, reason = ''): Release {
   const endedAt = state === 'running' ? '' : formatTime(nowMs)
-  // A release that goes on after its failure or its time limit has no limit any more.
+  // A release that continues after its failure or its time limit has no time limit any more.
   return { ...release, state, endedAt, reason, timeoutMs: 0 }
 }
 

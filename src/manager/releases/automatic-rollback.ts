@@ -1,4 +1,4 @@
-// Rolls a failed release back. Only the services that it names can change, and a scale that people or an autoscaler have chosen stays.
+// Rolls back a failed release. It changes only the release's services, and keeps a scale that a user or an autoscaler has chosen.
 
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -49,7 +49,7 @@ export function startAutomaticRollback(
   }
 }
 
-/** Whether somebody has changed, during the release, a service that it leaves as it is. */
+/** Whether a service that the release does not change was updated from outside during the release. */
 function isHotfixed(view: StoreView, failed: Release, { action, service: name }: ReleaseStep): boolean {
   const [service, revision] = [view.byName('service', name), revisionsIn(view, failed).get(name)]
   if (action !== 'keep' || !service || !revision || hasRolledBackItself(service)) return false

@@ -1,5 +1,5 @@
-// Removes the networks, secrets and configs that a deployment has left unused, in the name of the user who asked for it. The request names
-// those that may go. Each goes only if no service and no kept release needs it when the release is live.
+// Removes the networks, secrets and configs that a deployment has left unused, in the name of the requesting user. The request lists the
+// candidates. Each is removed only if no service and no kept release needs it once the release is live.
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Release } from '../../api/objects.ts'
@@ -23,7 +23,7 @@ const KINDS = ['secret', 'config', 'network'] as const
 const REMOVALS_PER_TRANSACTION = 80
 const REASON_CHARACTERS = 200
 
-/** The ids for `DeployRequest.CleanUp`: replaced versions, and with `Prune` all that the files lack. The oldest are the first to be unused. */
+/** The ids for `DeployRequest.CleanUp`, oldest first: replaced versions and, with `Prune`, all objects that are not in the files. */
 export function surplusObjects(view: StoreView, wanted: WantedStack, { Stack, Actions }: StackPlan): readonly string[] {
   const stays = new Set(Actions.flatMap(({ Action, ID }) => (Action === 'remove' ? [] : (ID ?? []))))
   const named = new Set([

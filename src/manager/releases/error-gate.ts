@@ -1,4 +1,4 @@
-// Decides whether the new tasks of a release answer with 5xx more often than the old ones, by more than their service allows.
+// Decides whether the 5xx rate of a release's new tasks exceeds that of the old tasks by more than their service allows.
 
 import type { Answers } from '../../api/http/answer-counts.ts'
 import type { Release } from '../../api/objects.ts'
@@ -13,12 +13,12 @@ export type ErrorVerdict =
   | { readonly kind: 'passed' }
   | { readonly kind: 'not-judged' | 'failed'; readonly reason: string }
 
-/** for the old tasks and for the new ones */
+/** minimum sample size, for the old tasks and for the new ones */
 const MIN_REQUESTS = 20
-/** The verdict is sought each second, so chance gets many tries. A difference counts from this many standard errors. */
+/** A difference must reach this many standard errors. The check runs every second, so a lower threshold would fire by chance. */
 const MIN_DEVIATIONS = 3
 
-/** undefined if the step is not judged by its answers. A return to an earlier release never is, because it is the remedy. */
+/** undefined if the step's 5xx rate is not checked. A rollback is never checked, because it is the remedy. */
 export function allowedIncrease(view: StoreView, release: Release, step: ReleaseStep): number | undefined {
   if (release.cause !== 'deploy' || step.action !== 'update') return undefined
   return settingValue(SERVICE.max5xxIncrease, revisionsIn(view, release).get(step.service)?.spec.Labels)

@@ -18,7 +18,7 @@ import { isRestoring } from './step-writes.ts'
 export interface Observation {
   readonly view: StoreView
   readonly release: Release
-  /** the stack's, by name */
+  /** the stack's services, by name */
   readonly services: ReadonlyMap<string, Service>
   /** whether a failure rolls the release back */
   readonly rollsBack: boolean
@@ -30,7 +30,7 @@ export interface EvaluatedSteps {
   readonly nextLookMs: number
 }
 
-/** The subject of a sentence about the change from outside that keeps the release from becoming live; undefined if there is none. */
+/** Describes the outside change that keeps the release from becoming live, such as "an update of service x"; undefined if none. */
 export function overtakingChange(
   { view, release, services }: Observation,
   steps: readonly ReleaseStep[],
@@ -42,7 +42,7 @@ export function overtakingChange(
     if (!service && (step.action !== 'create' || step.state === 'applied' || step.state === 'done'))
       return `the removal of service ${step.service}`
     if (!service || hasRolledBackItself(service)) continue
-    // A step that still waits would undo the change.
+    // A step that is still waiting would undo the outside change when it is applied.
     const change = isApplied(release, step, service) ? differenceOf(service, revision) : changeSince(release, service)
     if (change === 'other') return `an update of service ${step.service}`
   }
@@ -89,7 +89,7 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
   return { steps, nextLookMs }
 }
 
-/** A step that the time limit has ended. It names a task whose health check still fails, so that swarmctl can show the check's output. */
+/** Marks a step as failed by the time limit. It names a task whose health check still fails, so that swarmctl can show its output. */
 export function lateStep({ view, services }: Observation, step: ReleaseStep, reason: string): ReleaseStep {
   const service = step.state === 'applied' ? services.get(step.service) : undefined
   const task = service && newest(view.tasksOfService(service.id).filter(failsItsFirstCheck))
@@ -104,7 +104,7 @@ export function inState(
   return { ...step, state, ...(reason && { reason }) }
 }
 
-/** A service that waits for one of these would keep the release open for ever. */
+/** The services whose steps have failed or wait for a failed step. A service that waits for one would keep the release open forever. */
 function failedOrHeldBack({ view, release }: Observation): ReadonlySet<string> {
   const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
   if (lost.size === 0 || isRestoring(release.cause)) return lost
@@ -126,7 +126,7 @@ function failsItsFirstCheck({ status }: Task): boolean {
   return status.state === 'starting' && status.cause !== undefined
 }
 
-/** The service and the mark are written together, while the release is written later. */
+/** Reads the service's `releaseId`, not the step's state: the id is written together with the spec, the step's state only later. */
 function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId }: Service): boolean {
   return action === 'keep' || !asker || releaseId === id
 }

@@ -1,4 +1,4 @@
-// Evaluates a step of a release by what the clients of its service get, beyond the states of its tasks.
+// Evaluates a step of a release by what its service's clients see (routes and 5xx responses), in addition to the task states.
 
 import { listenWarning } from '../../api/listening.ts'
 import type { Release, Service } from '../../api/objects.ts'
@@ -25,7 +25,7 @@ export interface GateObservation {
  */
 export function gatedStep(step: ReleaseStep, observation: GateObservation): ReleaseStep | undefined {
   const { view, release, service, hasConverged, nowMs } = observation
-  // The counts end with the release, so nothing could show a recovery.
+  // Such a step stays failed: responses are no longer counted after the release has ended, so no recovery could be seen.
   if (step.hasTooMany5xx) return step
   const hasFailed = step.state === 'failed'
   if (hasFailed && !hasConverged) return undefined

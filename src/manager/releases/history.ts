@@ -7,7 +7,7 @@ import { isScoped } from '../rbac/scoped-view.ts'
 import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** A forced update is no difference, because a rollback must not restart tasks for it. */
+/** A forced update does not count as a difference, because a rollback must not restart tasks for it. */
 export type Difference = 'none' | 'scale' | 'other'
 
 const REVISIONS = new WeakMap<readonly string[], ReadonlyMap<string, Revision>>()
@@ -19,12 +19,12 @@ export function releasedServices(view: StoreView, stack: string): ReadonlyMap<st
   return new Map(services.map((service) => [service.spec.Name ?? '', service]))
 }
 
-/** By the names of their services. */
+/** The release's revisions, by service name. */
 export function revisionsIn(
   view: StoreView,
   { revisionIds }: Pick<Release, 'revisionIds'>,
 ): ReadonlyMap<string, Revision> {
-  // What one caller sees must not reach another.
+  // Do not cache for a scoped view, or one caller could get what another sees.
   const cache = isScoped(view) ? undefined : REVISIONS
   const known = cache?.get(revisionIds)
   if (known) return known
@@ -34,7 +34,7 @@ export function revisionsIn(
   return revisions
 }
 
-/** The leader compares every service of a stack whenever one changes, so the result is kept. */
+/** The result is cached, because the leader compares every service of a stack whenever one changes. */
 export function differenceOf(service: Service, revision: Revision): Difference {
   const known = DIFFERENCES.get(revision)
   if (known?.specVersion === service.specVersion) return known.difference
@@ -48,7 +48,7 @@ export function hasRolledBackItself({ updateStatus, previousSpec }: Service): bo
   return previousSpec === undefined && updateStatus?.State?.startsWith('rollback') === true
 }
 
-/** What a user has changed in a service that the release has not written yet. */
+/** How a user has changed a service since the release was requested, before the release has written that service. */
 export function changeSince({ baseIndex }: Release, service: Service): Difference {
   const { specVersion, previousSpec } = service
   return specVersion > baseIndex && previousSpec ? difference(service, previousSpec) : 'none'

@@ -26,15 +26,15 @@ export interface Draft
   readonly contents: readonly Content[]
 }
 
-/** A revision without a release is used for one only while it is this young, which is far below the age at which it is removed. */
+/** A revision that no release uses is reused only up to this age, which is far below the age at which it is removed. */
 const FRESH_MS = 60_000
-/** Leaves room for the checks of a caller's rights and of his stack's exceptions. */
+/** Leaves room for the checks of the caller's rights and of the stack's exceptions. */
 const MAX_CHANGES = MAX_CHANGES_PER_ENTRY - 10
 
 /**
- * The next transaction towards the release. A large one needs several: the first ones store only revisions, so call again until the
- * release exists. The last one ends the release that runs.
- * @param ended what becomes of the release that runs; by default it is overtaken
+ * The next transaction for storing the release. A large release needs several: the first ones store only revisions, so call again until the
+ * release exists. The last one also ends the running release.
+ * @param ended the final form of the running release; by default it is marked as overtaken
  */
 export function nextTransaction(
   view: StoreView,
@@ -73,7 +73,7 @@ export function nextTransaction(
     revisionIds,
     ...fields,
   }
-  // While its release exists, a revision is not removed.
+  // Check that the earlier releases are unchanged: a reused revision is safe from removal only while its release exists.
   const earlier = history.map((one): Change => {
     if (one.state !== 'running') return unchanged(one)
     return replaced(

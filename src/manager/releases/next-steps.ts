@@ -13,7 +13,7 @@ import { removalOrder } from './removal-order.ts'
 import { runningMigration } from './running-migration.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
 
-/** Checking a spec takes time, and the leader's other loops wait meanwhile. */
+/** Limits the writes in one pass, because checking a spec takes time and blocks the leader's other loops. */
 const MAX_WRITES_PER_LOOK = 50
 
 export interface NextSteps {
@@ -40,7 +40,7 @@ export function nextSteps(
 
   const steps = evaluated.map((step): ReleaseStep => {
     if (!isWaiting(step) || order.yields(step)) return step
-    // An unchanged service holds no step back. But if it has failed, a `pre_start` job would wait for it until its timeout.
+    // An unchanged service normally blocks no step. But if it has failed, a `pre_start` job would wait for it until its timeout.
     const awaited = awaitedByPreStart(view, step)
     const others = [...order.holders(step), ...failed.filter(({ service }) => awaited.includes(service))]
     if (others.length > 0) {
@@ -55,7 +55,7 @@ export function nextSteps(
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
     if (transactions.length >= MAX_WRITES_PER_LOOK) return step
     try {
-      // No hook runs for a spec that would be refused afterwards.
+      // Build the write first, so that no `pre_start` step runs for a spec that would be refused afterwards.
       const write = stepWrite(order.viewFor(step), release, step, current, context)
       transactions.push(hooks.kind === 'next' ? stepJobCreation(view, hooks.run, context.nowMs) : write)
       return step
@@ -70,11 +70,11 @@ export function nextSteps(
     }
   })
 
-  // Those that wait for a step that has just failed must say so before the release ends.
+  // Run again, so that steps that wait for a newly failed step show this reason before the release ends.
   const hasNewFailure = steps.some(({ state }, at) => state === 'failed' && evaluated[at]?.state !== 'failed')
   if (hasNewFailure && transactions.length === 0 && held.size > 0) return nextSteps(observation, steps, context)
 
-  // A step that is refused may need a port or a route that another one is about to give up.
+  // A refused step fails only when no other step is in progress: another step may be about to release the port or route that it needs.
   const isMoving = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !held.has(service) && !refused.has(service))
   if (steps.some(isMoving)) return { steps, transactions, held }

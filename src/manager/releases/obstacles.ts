@@ -1,4 +1,4 @@
-// Finds what a service that a release removes holds, and another service of that release needs.
+// Finds what a release needs from the services that it removes: their ports, routes, addresses, volumes and reserved resources.
 
 import { writtenVolumes } from '../../api/data-mounts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
@@ -37,7 +37,7 @@ export function obstaclesOf(
   if (holders.size === 0) return []
   return specs.flatMap((spec) => {
     const neededBy = spec.Name ?? ''
-    // What both have today, they can share a little longer.
+    // What both services already have is no obstacle: they can share it a little longer.
     const shared = heldBy(view, view.byName('service', neededBy))
     return [...claimsOf(view, spec)].flatMap(([key, claim]) =>
       shared.has(key) ? [] : (holders.get(key) ?? []).map((holder) => ({ ...claim, holder, neededBy })),
@@ -45,7 +45,7 @@ export function obstaclesOf(
   })
 }
 
-/** The leaving services without whose reservations a task of the others would get the node that it waits for. */
+/** The services in `leaving` whose reservations keep a waiting task of `others` from getting a node. */
 export function holdersOfRoom(
   view: StoreView,
   leaving: readonly Service[],
@@ -73,7 +73,7 @@ export function holdersOfRoom(
       const waiting = view
         .tasksOfService(id)
         .filter((task) => isLive(task) && task.status.state === 'pending' && isUpToDate(view, task))
-      // The replicas of a service are alike, while each task of a global one has its own node.
+      // Check one task per node id: the replicas of a service are alike, while each task of a global service has its own node.
       return [...new Map(waiting.map((task) => [task.nodeId, task])).values()].map((task) => freedFor(task)?.id)
     }),
   )
@@ -81,7 +81,7 @@ export function holdersOfRoom(
   return leaving.filter(({ id }) => ids.has(id))
 }
 
-/** With the ports and addresses that the allocator has chosen. */
+/** Includes the ports and addresses that the allocator has chosen. */
 function heldBy(view: StoreView, service: Service | undefined): ReadonlySet<string> {
   if (!service) return new Set()
   const { ports = [], virtualIps = [] } = service.endpoint ?? {}

@@ -1,4 +1,4 @@
-// Finds what was changed in a stack without a release, such as by `docker stack deploy` or `service update`, and makes a release of it.
+// Finds changes made to a stack without a release, such as by `docker stack deploy` or `service update`, and records them as one.
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Release, Service } from '../../api/objects.ts'
@@ -12,7 +12,7 @@ import type { Draft } from './new-release.ts'
 /** By the names of services. */
 export type OutsideChanges = ReadonlyMap<string, Exclude<Difference, 'none'> | 'create' | 'remove'>
 
-/** undefined if the newest release accounts for all services, or still runs, or if there is nothing that a release could hold. */
+/** undefined if the newest release matches all services or is still running, or if the stack has no services or too many. */
 export function outsideChanges(view: StoreView, stack: string): OutsideChanges | undefined {
   const newest = view.releasesOf(stack).at(-1)
   if (newest?.state === 'running') return undefined
@@ -23,7 +23,7 @@ export function outsideChanges(view: StoreView, stack: string): OutsideChanges |
   return changes.size > 0 || newest.state === 'overtaken' ? changes : undefined
 }
 
-/** A release whose steps are all applied. */
+/** Builds the release that records the outside changes. All its steps are already applied. */
 export function recordOf(view: StoreView, stack: string, changes: OutsideChanges, id: string): Draft {
   const services = releasedServices(view, stack)
   const names = [...new Set([...services.keys(), ...changes.keys()])].sort(compareText)
@@ -43,7 +43,7 @@ function changesSince(view: StoreView, release: Release, services: ReadonlyMap<s
   const isOpen = (name: string): boolean => ['waiting', 'failed'].includes(steps.get(name)?.state ?? '')
   const changes = new Map<string, Exclude<Difference, 'none'> | 'create' | 'remove'>()
   for (const [name, service] of services) {
-    // A failed release leaves such services behind itself.
+    // This difference is a leftover of the failed release, not an outside change.
     const isUntouched = service.specVersion <= release.baseIndex
     if (isOpen(name) && (isUntouched || hasRolledBackItself(service))) continue
     const revision = revisions.get(name)

@@ -1,5 +1,5 @@
-// Finds out whether a stack runs only a part of a release, because that has failed or a change by hand has overtaken it. The record of such
-// a state must not become a good release, however well its services run: rollbacks would return to versions that nobody meant to combine.
+// Detects a stack that runs only part of a release, because the release has failed or a manual change has overtaken it. Such a state must
+// not be recorded as a good release, even if its services run well: rollbacks would restore a mix of versions that nobody intended.
 
 import type { Release } from '../../api/objects.ts'
 import { someOf } from '../../lib/text/some-of.ts'
@@ -8,7 +8,7 @@ import { differenceOf, lastGood, releasedServices, revisionsIn } from './history
 
 const MAX_NAMED = 3
 
-/** Why the stack's present state is no good release; undefined if it may be one. */
+/** Why the stack's current state cannot be a good release; undefined if it can. */
 export function partialRelease(view: StoreView, stack: string): string | undefined {
   const history = view.releasesOf(stack)
   const last = history.findLast(({ asker, state }) => asker || state === 'live')
@@ -21,7 +21,7 @@ export function partialRelease(view: StoreView, stack: string): string | undefin
   const earlier = history.filter(({ number }) => number < last.number)
   const named = last.steps.filter(({ action }) => action !== 'remove')
   const hasBegun = named.some(({ service }) => isAsIn(last, service) && !isAsIn(lastGood(history), service))
-  // A spec that somebody has given the service after the release's failure is his repair.
+  // A new spec that a user has given the service after the release failed counts as a repair, not as a missing change.
   const lacking = named.filter(({ service, action, state }) => {
     if (action === 'keep' || isAsIn(last, service)) return false
     if (!services.has(service)) return action === 'create' && state !== 'applied' && state !== 'done'

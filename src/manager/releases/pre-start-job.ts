@@ -1,4 +1,4 @@
-// Makes the job that runs one `pre_start` step. It has what the service's tasks have, but nothing that would bring it traffic.
+// Builds the job that runs one `pre_start` step. It resembles the service's tasks, but has nothing that would bring it traffic.
 
 import { createHash } from 'node:crypto'
 import { containerLabel } from '../../api/container-labels.ts'
@@ -22,7 +22,7 @@ import { slotsWithData } from '../volumes/seniority.ts'
 import { actingRights } from './step-writes.ts'
 
 const ID_DIGITS = 25
-/** The settings that say what a container gets and where its data is. Other programs' labels may announce the service, so none is kept. */
+/** The labels that the job keeps: those about its container and data. Other programs' labels could route traffic to it. */
 const KEPT_SETTING =
   /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|binds$|volumes\.wait$)/
 
@@ -74,7 +74,7 @@ function stepJob(view: StoreView, writer: Writer, run: StepRun): Service {
   }
 }
 
-/** The replica with the oldest data, which is the last that a scale down removes. */
+/** The replica with the oldest data, which a scale-down removes last. */
 function firstReplica(view: StoreView, service: Service | undefined): number {
   if (!service) return 1
   const filled = new Set(view.tasksOfService(service.id).flatMap((task) => (isLive(task) ? task.slot : [])))
@@ -92,7 +92,7 @@ function jobLabels({ release, revision, step, dependencies }: StepRun): Labels {
   }
 }
 
-/** The job reserves nothing, because the task that it precedes may have taken all room on the node with the data. */
+/** The job reserves no resources, because the service's running task may have reserved all of the node that has the data. */
 function jobTask(task: TaskSpec, step: PreStartStep, stack: string): TaskSpec {
   const { Hostname: _announced, Mounts, ...container } = stepContainer(task.ContainerSpec ?? {}, step)
   const { Reservations: _reserved, ...resources } = task.Resources ?? {}
@@ -109,7 +109,7 @@ function jobTask(task: TaskSpec, step: PreStartStep, stack: string): TaskSpec {
   }
 }
 
-/** Nobody would use or remove a volume that is named after the step's task. */
+/** A volume named after the task becomes anonymous, because nobody would ever use or remove one named after the step's task. */
 function jobMount(mount: MountSpec): MountSpec {
   const { Source = '', ...anonymous } = mount
   return mount.Type === 'volume' && /\{\{.*\.Task\.(ID|Name)\b/.test(Source) ? anonymous : mount

@@ -1,4 +1,4 @@
-// Decides what comes next for a service whose `pre_start` steps run before it gets its spec. The jobs in the store are the progress.
+// Decides the next action for a service that runs `pre_start` steps before it gets its spec. The stored jobs record the progress.
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
@@ -25,7 +25,7 @@ interface Unfinished {
 const PASSED: PreStart = { kind: 'passed' }
 const UNKNOWN = 'so its outcome is unknown'
 
-/** @param step a waiting one that nothing else holds */
+/** @param step a waiting step that is not held back by another step */
 export function preStartOf(
   view: StoreView,
   release: Release,
@@ -38,7 +38,7 @@ export function preStartOf(
   if (earlier) return { kind: 'waiting', reason: earlier }
   const hooks = step.runsPreStart ? releaseSteps(revision.spec.Labels) : []
   const ids = hooks.map(({ number }) => stepJobId(release.id, step.service, number))
-  // A job begins only when the one before it has succeeded, so a user may remove that one.
+  // Look at the last job only: a job starts only after the previous one has succeeded, so a user may have removed earlier ones.
   const at = ids.findLastIndex((id) => id === step.preStartJobId || view.get('service', id))
   const outcome = at < 0 ? undefined : outcomeOf(view, ids[at]!)
   if (outcome) return { ...outcome, reason: `pre_start step ${hooks[at]!.number} ${outcome.reason}` }
@@ -54,7 +54,7 @@ export function awaitedByPreStart(view: StoreView, { preStartJobId = '' }: Relea
   return isPlaced ? [] : (waitsFor(view, view.get('service', preStartJobId))?.services ?? [])
 }
 
-/** Whether the step has failed for the loss of a node, which has since reported that its `pre_start` job has succeeded. */
+/** Whether the step failed because a node was lost, and that node has since reported that the `pre_start` job succeeded. */
 export function hasCompletedLate(view: StoreView, { state, taskId = '' }: ReleaseStep): boolean {
   const task = state === 'failed' ? view.get('task', taskId) : undefined
   return task?.standsFor !== undefined && task.status.state === 'complete' && isLive(task)
@@ -70,7 +70,7 @@ function outcomeOf(view: StoreView, jobId: string): Unfinished | undefined {
   const { hasTask, late, timeoutMs } = job.preStartOf
   if (!task) return hasTask ? failed(`has lost its task, ${UNKNOWN}`) : waiting('is starting')
   const { state, error, message } = task.status
-  // A program may answer the signal to stop with exit code 0.
+  // Exit code 0 is a success only if the task was not told to stop, because a program may exit with 0 on the stop signal.
   if (state === 'complete' && isLive(task)) return undefined
   if (state === 'orphaned' || isCutOff(view, task))
     return failed(`has lost its node ${nodeName(view, task.nodeId)}, ${UNKNOWN}`)
@@ -109,7 +109,7 @@ function removedJobIds(view: StoreView, release: Release, service: string): read
   })
 }
 
-/** Leaves out the services that wait for this one in turn, because nothing would ever begin. */
+/** The service's dependencies, except those that depend on it in turn, which would deadlock. */
 function openDependencies(view: StoreView, release: Release, service: string): readonly Dependency[] {
   const revisions = revisionsIn(view, release)
   const needs = (name: string): readonly Dependency[] => dependenciesOf(revisions.get(name)?.spec.Labels)

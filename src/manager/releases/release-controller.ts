@@ -16,13 +16,13 @@ import { hasCompletedLate } from './pre-start.ts'
 import { StepWatches } from './step-watches.ts'
 import { trimHistory } from './trim-history.ts'
 
-/** `docker stack deploy` changes one service after the other, and all of them are one release. */
+/** Wait this long after the last change: `docker stack deploy` changes services one by one, and they should form one release. */
 const QUIET_MS = 2_000
 const MAX_UNRECORDED_MS = 30_000
 
 interface Unrecorded {
   readonly sinceMs: number
-  /** undefined: a change has come since the last look */
+  /** undefined if a change has occurred since the last reconciliation */
   quietSinceMs: number | undefined
 }
 
@@ -77,7 +77,7 @@ export class ReleaseController implements Controller {
       () => cleanUpRelease(view, stack, context),
     ]
     let requeueAtMs: number | undefined
-    // Each part needs the history as the one before has left it.
+    // Stop at the first part that writes, because each part must see the changes of the previous one.
     for (const part of parts) {
       const decision = part()
       if (decision.transactions.length > 0) return decision
@@ -88,7 +88,7 @@ export class ReleaseController implements Controller {
 
   #apply(view: StoreView, stack: string, context: ReconcileContext): Decision {
     const newest = view.releasesOf(stack).at(-1)
-    // A change from outside ends the hope that a failed release recovers.
+    // After an outside change, a failed release can no longer recover.
     const mayRecover = newest?.state === 'failed' && !this.#unrecorded.has(stack)
     if (!newest || (newest.state !== 'running' && !mayRecover)) {
       this.#watches.delete(stack)
@@ -127,7 +127,7 @@ function stackOf(object: StoreObject | undefined): string | undefined {
   return object?.kind === 'release' || object?.kind === 'revision' ? object.stack : undefined
 }
 
-// Decides which jobs of `pre_start` steps are removed. None is while its task may run.
+// Removes the jobs of `pre_start` steps that are no longer needed. A job stays as long as its task may be running.
 
 function removeLeftovers(view: StoreView, stack: string): Decision {
   const history = view.releasesOf(stack)
@@ -135,7 +135,7 @@ function removeLeftovers(view: StoreView, stack: string): Decision {
     .servicesOfStack(stack)
     .filter((service) => isLeftOver(view, history, service))
     .map(({ id, meta }): readonly Change[] => [
-      // The scheduler may be giving a waiting task its node.
+      // Check the tasks' versions, because the scheduler may be assigning a waiting task right now.
       ...view
         .tasksOfService(id)
         .map(
@@ -157,6 +157,6 @@ function isLeftOver(view: StoreView, history: readonly Release[], { id, preStart
   const goesOn = step !== undefined && (step.state === 'waiting' || hasCompletedLate(view, step))
   if (release === history.at(-1) && release.state !== 'overtaken' && goesOn) return false
   const hasFailed = task !== undefined && hasEnded(task) && !(task.status.state === 'complete' && isLive(task))
-  // Its logs stay through an automatic rollback, which follows at once.
+  // Keep a failed job for its logs until a user's next deployment or rollback. An automatic rollback does not remove it.
   return !hasFailed || history.slice(at + 1).some(({ cause }) => cause === 'deploy' || cause === 'rollback')
 }

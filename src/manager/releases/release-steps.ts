@@ -61,7 +61,7 @@ export function restoringSteps(
     const service = services.get(name)
     if (!service) return step(name, 'create')
     if (differenceOf(service, revision) !== 'none' || isPaused(service.updateStatus?.State)) return step(name, 'update')
-    // No job runs again, so the outcome of its last run does not count.
+    // A rollback runs no job again, so the outcome of the job's last run does not matter.
     return isJob(service.spec) || isMigration(view, service)
       ? { ...step(name, 'keep'), state: 'done' }
       : step(name, 'keep')
@@ -73,18 +73,18 @@ function step(service: string, action: ReleaseStep['action']): ReleaseStep {
   return { service, action, state: action === 'keep' ? 'applied' : 'waiting' }
 }
 
-/** Whether the service has got its spec without a release, such as by `service update`, so that its steps have not run. */
+/** Whether the service got its spec without a release, such as by `service update`, so that its `pre_start` steps have not run. */
 function hasSkippedPreStart(view: StoreView, stack: string, service: Service): boolean {
   if (releaseSteps(service.spec.Labels).length === 0 || hasRolledBackItself(service)) return false
   if (service.releaseId === undefined) return true
   const history = view.releasesOf(stack)
-  // If that release has left the history, the oldest one is the closest to it.
+  // If that release was trimmed from the history, the oldest remaining release is the closest to it.
   const written = history.find(({ id }) => id === service.releaseId) ?? history[0]
   const revision = written && revisionsIn(view, written).get(service.spec.Name ?? '')
   return revision !== undefined && differenceOf(service, revision) === 'other'
 }
 
-/** Whether the restore of a backup has left a migration idle before its release saw it complete. */
+/** Whether restoring a backup has left a migration idle before its release saw it complete. */
 function isInterrupted(view: StoreView, { spec, jobStatus, schedule, releaseId = '' }: Service): boolean {
   const release = jobStatus?.isIdle && !schedule ? view.get('release', releaseId) : undefined
   return (

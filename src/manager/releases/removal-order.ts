@@ -1,5 +1,5 @@
 // Decides when a release removes a service: after all its other steps have succeeded, so that a failed release leaves the old version
-// serving. A service that is in the way of another one goes at the last moment before that one needs it.
+// serving. A service that blocks another one is removed just before that one needs its place.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service } from '../../api/objects.ts'
@@ -20,9 +20,9 @@ type Holders = (step: ReleaseStep) => readonly ReleaseStep[]
 export interface RemovalOrder {
   /** the steps for which a step waits */
   readonly holders: Holders
-  /** Whether the step must let a removal go first that is due now. */
+  /** Whether the step must wait for a removal that is due now. */
   yields(step: ReleaseStep): boolean
-  /** The store in which to check a step whose `pre_start` runs while the services in its way still serve. */
+  /** The view in which to check a step. Services that block it are left out, because they keep serving while its `pre_start` runs. */
   viewFor(step: ReleaseStep): StoreView
 }
 
@@ -34,7 +34,7 @@ export function removalOrder(
 ): RemovalOrder {
   const { view, release, services } = observation
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
-  // What an automatic rollback removes has failed, and serves nobody.
+  // An automatic rollback removes services first, because they have failed and serve no traffic.
   if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {
     const removes = removals.some(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
@@ -56,7 +56,7 @@ export function removalOrder(
     open.flatMap(({ service }) => revisions.get(service)?.spec ?? []),
   )
   const byNeed = groupBy(obstacles, ({ neededBy }) => neededBy)
-  // A new service that takes the place of an old one waits for its dependencies as an update does, not in the scheduler.
+  // A new service that replaces an old one waits for its dependencies in the release, like an update, and not in the scheduler.
   const byName = new Map(
     steps.map((step): [string, ReleaseStep] => [
       step.service,

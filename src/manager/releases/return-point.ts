@@ -1,5 +1,5 @@
-// Decides to what a service returns when a release is rolled back: to its last spec that has run well, or that a person has chosen. The
-// stack's last good release does not say it, because a hotfix makes no good release while another service is down.
+// Decides which spec a service gets in an automatic rollback: its last spec that ran well or that a user chose. The stack's last good
+// release is not enough, because a hotfix does not become a good release while another service is down.
 
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ServiceMode } from '../../api/spec.ts'
@@ -8,14 +8,14 @@ import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { differenceOf, lastGood, revisionsIn } from './history.ts'
 
-/** The release at which the search ends. A stack that was never live may have been found as it ran. */
+/** The release at which the search ends. For a stack that was never live, this is the last record of outside changes. */
 export function returnBase(history: readonly Release[]): Release | undefined {
   return lastGood(history) ?? history.findLast(({ asker }) => !asker)
 }
 
 /**
  * @param since the releases between `base` and the failed one, oldest first
- * @returns undefined if the service returns to not existing
+ * @returns undefined if the service did not exist, so the rollback removes it
  */
 export function returnPoint(
   view: StoreView,
@@ -34,7 +34,7 @@ export function returnPoint(
       continue
     }
     if (!revision) return undefined
-    // A record of changes by hand also holds what deployments have left behind.
+    // A record of manual changes also contains specs that earlier deployments have left behind.
     const deployed = since
       .slice(0, at)
       .flatMap((one) => (one.asker && stepIn(one) && revisionIn(one)) || [])
@@ -47,13 +47,13 @@ export function returnPoint(
   return withScale(revisionIn(base), scale)
 }
 
-/** A scale is no good release before its tasks run, but it was chosen for the load, which a failure has not changed. */
+/** Keeps a later scale even if it never became a good release: it was chosen for the load, which the failure has not changed. */
 export function withScale(revision: Revision | undefined, Mode: ServiceMode | undefined): Revision | undefined {
   if (!revision?.spec.Mode?.Replicated || !Mode?.Replicated || specsEqual(Mode, revision.spec.Mode)) return revision
   return { ...revision, spec: { ...revision.spec, Mode } }
 }
 
-/** Whether the release's changes were meant to stay. One that was overtaken halfway has passed them on to the next. */
+/** Whether the release's changes were meant to stay. A release that was overtaken halfway has left them to the next release. */
 function isSettled({ state, steps, rollsBackOnFailure }: Release): boolean {
   if (state === 'failed') return !rollsBackOnFailure
   return steps.every((step) => step.action === 'keep' || step.state === 'done')

@@ -1,5 +1,4 @@
-// Decides whether a route of a service answered before a release and cannot connect now. The proxy connects where a task listens, so the
-// ports that workers report tell it without a request.
+// Detects a route that worked before a release and cannot connect now. It sends no request, but uses the ports that workers report.
 
 import { LIMITS } from '../../api/limits.ts'
 import { LISTEN_MAX_MS, MOVED_AFTER_MS, portsText, targetPorts } from '../../api/listening.ts'
@@ -16,7 +15,7 @@ import { DirtyTasks } from '../tasks/task-dirty.ts'
 
 export type RouteVerdict =
   | { readonly kind: 'passed' }
-  /** The tasks may yet begin to listen. */
+  /** The tasks may still start to listen. */
   | { readonly kind: 'waits'; readonly reason: string }
   | { readonly kind: 'failed'; readonly reason: string; readonly taskId: string }
 
@@ -51,7 +50,7 @@ export function routeGate(
   return verdict
 }
 
-/** The service's routes, with their present ports, that led to a port on which one of its tasks has listened. */
+/** The service's routes, with their current ports, that used to lead to a port on which one of its tasks listened. */
 function answeredRoutes(
   view: StoreView,
   { id, spec }: Service,
@@ -64,7 +63,7 @@ function answeredRoutes(
       const published = targetPorts(earlier.EndpointSpec)
       const took = (route: Route, { status, awaitedPorts = [] }: Task): boolean => {
         const port = portOfRoute(route, published.length > 0 ? published : (status.exposedPorts ?? []))
-        // The old tasks may be forgotten already, but their successors know where they listened.
+        // The old tasks may be removed already, but their successors' `awaitedPorts` say where they listened.
         return status.listeningPorts?.includes(port) === true || awaitedPorts.includes(port)
       }
       return read(earlier)
@@ -93,7 +92,7 @@ function refuses({ status: { listeningPorts: ports } }: Task, port: number): boo
   return ports !== undefined && ports.length < LIMITS.listeningPorts && !ports.includes(port)
 }
 
-/** Whether the task has had the time to listen. A new port changes the task, so the time counts from the last one. */
+/** Whether the task has had enough time to listen. Each new port updates the task, so the time counts from the last new port. */
 function hasSettled({ meta, status }: Task, nowMs: number): boolean {
   return ageMs(parseTime(meta.updatedAt), nowMs) >= (status.listeningPorts?.length ? MOVED_AFTER_MS : LISTEN_MAX_MS)
 }

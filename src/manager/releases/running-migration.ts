@@ -1,4 +1,4 @@
-// How a release treats a job or one-shot service that is a migration: it waits for its end, before and after it changes the service.
+// Makes a release wait for the end of a migration (a job or one-shot service), both before and after it changes that service.
 
 import type { Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
@@ -12,7 +12,7 @@ import { isDown } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import { revisionsIn } from './history.ts'
 
-/** A node that was only cut off for a moment reports the end of its migration within this time. */
+/** A node that was only briefly disconnected reports the end of its migration within this time. */
 const LOST_NODE_TIMEOUT_MS = 60_000
 
 /**

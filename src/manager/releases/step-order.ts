@@ -1,4 +1,4 @@
-// Decides which steps of a release wait for others (depends_on). The scheduler holds only a service's first tasks, and only until a
+// Decides which steps of a release wait for others (depends_on). The scheduler delays only a service's first tasks, and only until a
 // dependency runs in any version. In a release, a service must also wait for the dependency's new version.
 
 import { dependenciesOf } from '../../api/depends-on.ts'
@@ -24,14 +24,14 @@ export function holdersIn(
       ({ service, condition }) => service === other.service && condition === 'completed',
     )
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
-    // In a circle, nothing would ever begin.
+    // Ignore dependencies within a cycle, which would deadlock.
     if (circles.get(step) === circles.get(other)) return []
-    // An unchanged service holds no update back, unless it is a migration of an overtaken release that has not completed.
+    // An unchanged service blocks no update, unless it is an unfinished migration of an overtaken release.
     if (other.action === 'keep') return isOpenMigration(step, other) ? [other] : holders(other)
     if (other.state === 'done') return []
     const isComing =
       other.state === 'applied' || (other.state === 'waiting' && !other.runsPreStart && holders(other).length === 0)
-    // The scheduler orders new services among themselves, without the wait for a monitor period. It would count against a hook's time.
+    // The scheduler orders new services itself, without waiting for a monitor period. But its wait would count against a hook's timeout.
     return step.action === 'create' && !step.runsPreStart && other.action === 'create' && isComing ? [] : [other]
   }
   const holders = (step: ReleaseStep): readonly ReleaseStep[] => {

@@ -1,5 +1,5 @@
-// Evaluates the services of releases as a waiting swarmctl does, with the same code and texts. A new leader begins to watch anew, which can
-// only delay a verdict.
+// Evaluates the services of releases with the same code and texts as a waiting swarmctl. A new leader starts watching from scratch, which
+// can only delay the result.
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
@@ -13,11 +13,11 @@ import { isToBeRepeated } from '../tasks/migrations.ts'
 import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
-/** Some limits of a watch pass without an event. */
+/** Polling interval, because some time limits of a watch expire without an event. */
 const LOOK_MS = 1_000
-/** A longer time between two looks is a stall of the leader or a jump of its clock, and does not count. */
+/** A longer gap between two evaluations means a stall of the leader or a clock jump, and counts only as this much time. */
 const MAX_GAP_MS = 5_000
-/** A look reads all tasks, so a large service is not read again after each of their events. */
+/** An evaluation reads all tasks, so the pause between two evaluations grows with their number. */
 const REST_MS_PER_TASK = 0.5
 
 interface Watched {
@@ -112,7 +112,7 @@ export function isSteady(view: StoreView, service: Service, wallMs: number): boo
   )
 }
 
-/** A task that was replaced on a lost node keeps its last state, which would hide the completion of its successor. */
+/** Leaves out a job's task that was replaced on a lost node: it keeps its last state, which would hide its successor's completion. */
 function tasksOf(view: StoreView, service: Service, upToDate = true): readonly TaskJson[] {
   const isGivenUp = (task: Task): boolean =>
     task.jobIteration !== undefined && !isLive(task) && mayRun(task) && isDown(view.get('node', task.nodeId))

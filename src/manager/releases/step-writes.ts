@@ -31,7 +31,7 @@ import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 
-/** A transaction has room for no more. */
+/** More changes would not fit into the transaction. */
 const MAX_WITHDRAWN = 100
 
 /**
@@ -71,11 +71,11 @@ export function stepWrite(
   if (release.asker && rights.role !== 'admin')
     for (const change of transaction) authorizeChange(view, { caller: release.asker.caller, rights }, change)
   const withdrawn = current && !revision ? withdrawnMigrations(view, current) : []
-  // An overtaken release must change nothing more.
+  // Check the release's version, so that an overtaken release changes nothing more.
   return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn], context)
 }
 
-/** Either the service's removal or the assignment of a waiting task is refused. Otherwise a migration could start, only to be killed. */
+/** Marks the tasks for removal in the same transaction. Otherwise a waiting migration could be assigned and start, only to be killed. */
 function withdrawnMigrations(view: StoreView, service: Service): Transaction {
   if (!isMigration(view, service)) return []
   return view
@@ -90,7 +90,8 @@ function withdrawnMigrations(view: StoreView, service: Service): Transaction {
 }
 
 /**
- * An automatic rollback has the rights of the moment of the request. So the release of a user who loses his rights fails, and is still taken back.
+ * An automatic rollback uses the rights from the time of the request. So if a user loses their rights, their release fails but is still
+ * rolled back.
  * @throws {CodedError} FORBIDDEN if the user has no access any more
  */
 export function actingRights(view: StoreView, { asker, cause }: Release, wallMs: number): Rights {
@@ -98,7 +99,7 @@ export function actingRights(view: StoreView, { asker, cause }: Release, wallMs:
   return rightsFor(cause, cause === 'take-back' ? asker.rights : rightsOf(view, asker.caller, wallMs))
 }
 
-/** An operator may roll back, which is a deployment of specs that a deployer could write. */
+/** An operator may roll back. That deploys earlier specs, so it is checked with a deployer's rights. */
 export function rightsFor(cause: ReleaseCause, rights: Rights): Rights {
   return isRestoring(cause) && rights.role === 'operator' ? { ...rights, role: 'deployer' } : rights
 }
@@ -107,7 +108,7 @@ export function isRestoring(cause: ReleaseCause): boolean {
   return cause === 'rollback' || cause === 'restore' || cause === 'take-back'
 }
 
-/** With the same spec, the previous one stays, so that a rollback still leads somewhere. */
+/** If the spec is unchanged, the previous spec is kept, so that a rollback still has a target. */
 export function redeployed(writer: Writer, current: Service, spec: ServiceSpec, registryAuth: string): Service {
   const next = updatedService(writer, current, spec, { registryAuth, registryAuthFrom: '' })
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
@@ -126,7 +127,7 @@ function withoutOldRun(view: StoreView, release: Release, service: Service): Ser
   return service.jobStatus || isOneShot ? withoutRun(service) : service
 }
 
-/** The scale is newer than the release, although the service gets its spec only now. */
+/** Keeps a scale that was set after the release was requested. */
 function withLaterScale(release: Release, current: Service, spec: ServiceSpec): ServiceSpec {
   const { Mode } = current.spec
   return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec
@@ -142,7 +143,7 @@ function restored(view: StoreView, writer: Writer, release: Release, current: Se
   const login = loginAfterRollback(offered, spec, view.tasksOfService(current.id))
   const next = withoutOldRun(view, release, keepingRun(current, redeployed(writer, current, spec, login)))
   if (release.cause !== 'take-back') return next
-  // Without `rollback_config`, a rollback would stop tasks first, although the service's updates lose no request.
+  // Use `rollback_config` only if the spec has one: its default is stop-first, which loses requests where an update would not.
   const updateStatus: Service['updateStatus'] =
     spec.RollbackConfig && !next.jobStatus
       ? { State: 'rollback_started', StartedAt: formatTime(writer.wallMs), Message: 'its release was taken back' }

@@ -10,9 +10,9 @@ import { lastGood } from './history.ts'
 import { neededRevisions } from './new-release.ts'
 
 export const KEPT_RELEASES = 10
-/** Until then, a revision without a release may be for one that is about to be stored. */
+/** A revision without a release is kept this long, because its release may be about to be stored. */
 const ORPHAN_MS = 600_000
-/** A client has this long to read how a release has ended that left no service. */
+/** If a release leaves no service, its history is kept this long, so that a client can read how it ended. */
 const LAST_READ_MS = 60_000
 
 export function trimHistory(view: StoreView, stack: string, nowMs: number): Decision {
@@ -35,7 +35,7 @@ export function trimHistory(view: StoreView, stack: string, nowMs: number): Deci
   return { transactions: packChanges(removals), requeueAtMs }
 }
 
-/** A new stack of the same name must not return to such a history. */
+/** Whether the history belongs to a removed stack. A new stack of the same name must not roll back to it. */
 export function isOfRemovedStack(view: StoreView, history: readonly Release[]): boolean {
   const newest = history.at(-1)
   return newest !== undefined && newest.state !== 'running' && view.servicesOfStack(newest.stack).length === 0
@@ -52,7 +52,7 @@ export function surplusReleases(history: readonly Release[]): readonly Release[]
   return history.filter((release) => release !== good && !kept.includes(release))
 }
 
-/** An autoscaler, or a slow `docker stack deploy`, would otherwise push all deployments out of the history. */
+/** Whether the next release replaces this one in the history, which an autoscaler or a slow `docker stack deploy` would otherwise fill. */
 function isAbsorbed({ cause, state, user }: Release, next: Release | undefined): boolean {
   if (cause === 'scale') return next?.cause === 'scale' && (next.state === 'live' || state !== 'live')
   return (
