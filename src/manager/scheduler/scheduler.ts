@@ -48,9 +48,9 @@ const MAX_TASKS_PER_PASS = 200
 const MAX_SINGLES_PER_PASS = 20
 /** Maximum length of the text that is stored with a task and says why other nodes were refused. */
 const MAX_REFUSED_LENGTH = 100
-/** How often the ages in the text of a task that waits for a volume are renewed. */
+/** How often the ages in the message of a task that waits for a volume are updated. */
 const WAIT_TEXT_MS = 60_000
-/** How soon a task is tried again whose volume another service's unanswered proposal concerns. */
+/** Retry delay for a task whose volume is part of another service's unanswered proposal. */
 const SHARED_NAME_MS = 20
 
 export class Scheduler implements Controller {
@@ -65,11 +65,11 @@ export class Scheduler implements Controller {
   readonly #proposedNames = new Map<string, ReadonlySet<string>>()
   /** ids of services with tasks that fit on no node */
   readonly #unplaced = new Set<string>()
-  /** those of them that the end of another task could help */
+  /** those of `#unplaced` whose tasks may fit after another task ends */
   readonly #needRoom = new Set<string>()
   /** ids of services whose tasks wait for other services, with the names of these other services */
   readonly #dependent = new Map<string, readonly string[]>()
-  /** the same by the names */
+  /** the reverse of `#dependent`: by service name, the ids of the services that wait for it */
   readonly #awaited = new SetMap()
   #hasReadStore = false
 
@@ -101,7 +101,7 @@ export class Scheduler implements Controller {
       yield* emptied(this.#unplaced)
     } else if (event.objectKind === 'service') {
       const service = next ?? old
-      // Its labels may have freed it from its volumes, or changed its dependencies.
+      // Changed labels may have untied the service from its volumes, or changed its dependencies.
       if (this.#unplaced.has(event.id) || this.#dependent.has(event.id)) yield event.id
       if (service?.kind === 'service') yield* this.#awaited.of(service.spec.Name ?? '')
     } else if (event.objectKind === 'task') {
@@ -155,8 +155,8 @@ export class Scheduler implements Controller {
   }
 
   /**
-   * Turns the creation of pending tasks into that of assigned ones, which saves every manager two changes. It does so only if nothing else
-   * changes, because a stopped task would make room, and only for tasks that need no volume. Call `created` when the proposal is answered.
+   * Creates pending tasks as assigned ones, which saves two writes. It does so only if the transactions change nothing else, because a
+   * stopped task would free resources, and only for tasks without volumes. Call `created` when the proposal is answered.
    */
   withNodes(
     view: StoreView,
@@ -196,7 +196,7 @@ class Pass {
   readonly units: (readonly Change[])[] = []
   /** the tasks as they are after their assignment, by id */
   readonly proposed = new Map<string, Task>()
-  /** of the volumes of the proposed tasks */
+  /** the volume names of the proposed tasks */
   readonly names = new Set<string>()
   /**
    * whether tasks are left without a node. undefined: none are left; true: they may fit when another task ends; false:
@@ -311,7 +311,7 @@ class Pass {
   /** Each slot has its own data, so such tasks are placed one by one. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
     const names = this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name)
-    // Services that share a volume meet on one node, also if they are deployed at the same moment.
+    // Wait for the other proposal, so that services that share a volume get the same node even if they are deployed together.
     if (names.some(this.#isProposed)) {
       this.#lookAgainIn(SHARED_NAME_MS)
       return
@@ -433,7 +433,7 @@ class Pass {
     this.#map.propose(proposed)
   }
 
-  /** A pass changes each record of a volume once. If it has done so, another pass follows. */
+  /** A pass may change each volume record only once. Returns false, and schedules another pass, if one was already changed. */
   #reserve(places: readonly string[]): boolean {
     const isFree = !places.some((place) => this.#bound.has(place))
     if (isFree) for (const place of places) this.#bound.add(place)
@@ -448,8 +448,8 @@ class Pass {
 }
 
 /**
- * Returns the changes that store with a task why it has no node, and take its addresses back: tasks that may wait for ever must not use up
- * a network. The allocator of every release gives an assigned task the addresses that it lacks.
+ * Returns the changes that store why a task has no node and release its addresses: tasks that may wait forever must not exhaust a network.
+ * In every version of swarmd, the allocator gives an assigned task the addresses that it lacks.
  */
 function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonly (readonly Change[])[] {
   const changes: Change[] = []
@@ -468,7 +468,7 @@ function hasAddresses(task: Task): boolean {
   return task.attachments.some(({ addresses }) => addresses.length > 0)
 }
 
-/** The next pass over a service notes again what it waits for. Until then, further events need not name it. */
+/** Returns the ids and clears the set. The next pass adds a service again if it still waits, so later events need not yield it again. */
 function emptied(serviceIds: Set<string>): readonly string[] {
   const all = [...serviceIds]
   serviceIds.clear()
@@ -479,7 +479,7 @@ function isWaiting(task: Task): boolean {
   return task.status.state === 'pending' && isToRun(task.desiredState)
 }
 
-/** Whether the scheduler has not tried to place the task yet. An older leader has left a waiting task its addresses. */
+/** Whether the scheduler has not tried to place the task yet. A task that an older leader left waiting with its addresses counts too. */
 function isNew(task: Task): boolean {
   return task.status.error === '' || hasAddresses(task)
 }

@@ -1,4 +1,4 @@
-// Tells the orchestrator whether a rejected task is worth another attempt at once.
+// Tells the orchestrator whether to retry a rejected task at once.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
@@ -10,9 +10,9 @@ import { isOfGlobalService } from '../tasks/service-settings.ts'
 import type { VolumePlacement } from './volume-placement.ts'
 
 /**
- * Whether the scheduler would give the successor of this rejected task a node that has not rejected its spec yet. Each attempt adds a node
- * to those that have, so the answer turns false after at most `MAX_REJECTING_NODES` attempts. It is false below feature level 12, where
- * tasks do not remember these nodes.
+ * Whether the scheduler would give the successor of this rejected task a node that has not rejected its spec yet. Each attempt adds one
+ * rejecting node, so the answer turns false after at most `MAX_REJECTING_NODES` attempts. It is false below feature level 12, where tasks
+ * do not remember these nodes.
  */
 export function hasUntriedNode(view: StoreView, task: Task, { volumeFilter }: VolumePlacement): boolean {
   if (!hasFeature(view.cluster(), 'safeUpdates') || isOfGlobalService(view, task)) return false

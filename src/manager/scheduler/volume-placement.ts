@@ -1,4 +1,4 @@
-// All that the scheduler asks about volumes. The wiring hands it the answers, so it does not import volumes/.
+// The scheduler's interface to volumes. The implementation is injected, so the scheduler does not import volumes/.
 
 import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
@@ -11,7 +11,7 @@ export interface VolumePlacement {
   readonly trackedMounts: (view: StoreView, slot: SlotSpec) => readonly DataMount[]
   /** undefined if the task has no local data */
   readonly volumeFilter: (view: StoreView, task: Task, others: readonly Filter[]) => VolumeFilter | undefined
-  /** All filters of the task, with that of its volumes. */
+  /** All filters of the task, including the volume filter. */
   readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
   /** What has to be stored together with the task's assignment to the node. */
   readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding
@@ -22,9 +22,9 @@ export interface VolumePlacement {
 }
 
 export interface VolumeFilter extends Filter {
-  /** the volumes that tie the task to nodes, those that no node can offer first */
+  /** the volumes that tie the task to nodes; those that no node can provide come first */
   readonly needed: readonly Volume[]
-  /** set if the task waits, but not for one volume */
+  /** set if the task waits, but not for a specific volume */
   readonly waitText: string | undefined
   /** a node that already has data for a new slot; the task goes there if it fits */
   readonly preferredNodeId: string | undefined
