@@ -15,7 +15,7 @@ import { hasEnded, isDown, isInvalidNode, isLive, mayRun, newest, type Slot, slo
 
 const MAX_REASON = 300
 
-/** undefined while a task works, or while the orchestrator has one to create */
+/** undefined while a task is still running, or while the orchestrator still has to create one */
 export function runResult(view: StoreView, stored: Service): RunEnd | undefined {
   const service = asJob(stored)
   const isIdle = service.jobStatus?.isIdle === true
@@ -32,7 +32,7 @@ export function runResult(view: StoreView, stored: Service): RunEnd | undefined 
   return { outcome: 'succeeded' }
 }
 
-/** Whether a task of any run may still work. Nobody reports the end of a task on a node that is down, so it does not count. */
+/** Whether a task of any run may still be running. Nobody reports the end of a task on a node that is down, so it does not count. */
 export function hasWorkingTask(view: StoreView, { id }: Service): boolean {
   const works = (task: Task): boolean =>
     mayRun(task) ? !isDown(view.get('node', task.nodeId)) : isLive(task) && !hasEnded(task)

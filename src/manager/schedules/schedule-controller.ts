@@ -20,13 +20,13 @@ import { asJob, openRun } from '../tasks/job-runs.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { deployedRun, hasWorkingTask, runResult, tasksOfIteration } from './run-result.ts'
 
-/** Timers do not follow the wall clock when it is set. */
+/** Wake up at least this often, because timers do not notice when the wall clock is set. */
 const CLOCK_CHECK_MS = 30_000
-/** Time for a node that has found a new leader to report its tasks. */
+/** Time for a node to report its tasks after it has found a new leader. */
 const REPORT_MS = 5_000
 
 interface Times extends Pick<ReconcileContext, 'nowMs' | 'steadySinceMs'> {
-  /** No run times out earlier, because it may have ended in time while the cluster had no leader. */
+  /** No run times out before this time, because it may have ended in time while the cluster had no leader. */
   readonly reportedMs: number
 }
 
@@ -35,7 +35,7 @@ export class ScheduleController implements Controller {
   readonly #clockCheckMs: number
   /** ids of the services that wait for the end of a run */
   readonly #waiting = new Set<string>()
-  /** For the runs from before this leader: by when their nodes have reported. Infinity while one has not returned. */
+  /** For runs that began under an earlier leader: by when their nodes will have reported. Infinity while a node has not reconnected. */
   readonly #reportedMs = new Map<string, number>()
 
   constructor(clockCheckMs = CLOCK_CHECK_MS) {
@@ -134,7 +134,7 @@ function switchedOff(service: Service): Service {
 }
 
 /**
- * A new schedule counts from the write that brought it, so it has nothing to catch up.
+ * A new schedule starts when it was stored, so it has no earlier runs to catch up on.
  * @throws {CodedError} INVALID_ARGUMENT for a schedule that was stored before the cluster read its label
  */
 function withKey(view: StoreView, service: Service, schedule: Schedule, nowMs: number): Service {
@@ -170,7 +170,7 @@ function withRunEvaluated(view: StoreView, service: Service, times: Times): Serv
   const timeoutMs = timeLimitMs(view, service)
   if (timeoutMs === undefined) return service
   if (isFromTheFuture(startedMs, nowMs) || startOfWatch(startedMs, timeoutMs, times) !== startedMs) {
-    // The time limit begins again, because a wrong clock would put it hours away, or end it at once.
+    // Restart the time limit, because with a wrong clock it would expire hours late, or at once.
     const history = service.runs!.history.map((run) => (run === open ? { ...run, startedMs: nowMs } : run))
     return { ...service, runs: { ...service.runs!, history } }
   }
