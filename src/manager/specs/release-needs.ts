@@ -1,4 +1,4 @@
-// What releases need beside their specs. Clean-ups spare it, so that a rollback finds it.
+// The objects and images that releases need besides their specs. Clean-ups keep them, so that a rollback finds them.
 
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision } from '../../api/objects.ts'

@@ -18,8 +18,8 @@ import type { StoreView } from '../store/types.ts'
 const MAX_GAPS = 8
 
 /**
- * Returns the service with its role. It stays a back end while a rollback would bring its routes back, or another
- * service's route asks it.
+ * Returns the service with its `httpRole`. It stays a back end while a rollback would restore its routes, or another service's route calls
+ * it.
  * @throws {CodedError} INVALID_ARGUMENT
  */
 export function withRoutesChecked(view: StoreView, service: Service): Service {
@@ -35,7 +35,7 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   const read = routeReader(view)
   const { routes, problems } = read(spec)
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    // An unknown option that is stored already turns the routes off, but must not block the command.
+    // An unknown option that is already stored disables the routes, but must not block this update.
     if (problems[0] && problems[0] !== read(previousSpec).problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
@@ -66,7 +66,7 @@ export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly stri
   ]
 }
 
-/** The gaps that concern the service, and those that its change opens for others. */
+/** Warns of gaps in the access checks of the service's routes, and of new gaps that its change opens in other services' routes. */
 function gapWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const read = routeReader(view)
   const name = spec.Name ?? ''
@@ -80,7 +80,7 @@ function gapWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   return [...new Set(told.map(({ text }) => text))].slice(0, MAX_GAPS)
 }
 
-/** A service whose routes are taken. One that is only planned has no id. */
+/** A service that holds routes. A service that is only planned has no id. */
 export interface RouteOwner {
   readonly id?: string | undefined
   readonly spec: ServiceSpec

@@ -1,5 +1,5 @@
-// A scale is an update to Docker, so it would resume a paused update and become the version to which a rollback returns. Operators scale
-// during incidents, when both would cost them the tasks that still work.
+// Docker treats scaling as an update, so it would resume a paused update and become the target of a rollback. This file prevents both:
+// operators scale during incidents, when either would replace the tasks that still work.
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
@@ -16,7 +16,7 @@ export function keepingOpenUpdate(view: StoreView, current: Service, next: Servi
   const isOpen = updateStatus?.State === 'paused' || updateStatus?.State === 'updating'
   if (!isOpen || !hasFeature(view.cluster(), 'safeUpdates') || !isScale(current, next)) return next
   if (!view.tasksOfService(current.id).some((task) => serves(task) && !isUpToDate(view, task))) return next
-  // The releases of a stack tell a scale by the previous spec, and have their own way back.
+  // Not in a stack: releases detect scaling by the previous spec, and have their own rollback.
   const keepsWayBack = previousSpec && next.spec.Labels?.[STACK_LABEL] === undefined
   return {
     ...next,

@@ -45,7 +45,7 @@ export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, c
   return stored
 }
 
-/** When a service is written, and by whose rights. */
+/** The time of a write to a service, and the rights with which it is made. */
 export interface Writer {
   readonly wallMs: number
   readonly rights: Rights
@@ -90,7 +90,7 @@ export function creationOf(view: StoreView, service: Service): Transaction {
 export function replacementOf(view: StoreView, current: Service, next: Service): Transaction {
   checkPorts(view, next.spec, current.id)
   checkIngress(view, next.spec)
-  // What an admin has given the service may be hidden from the caller, who can still keep it.
+  // An object that an admin has given the service may be hidden from the caller, who may still keep it.
   const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
     specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
   return [
@@ -130,13 +130,13 @@ function routeLabels({ Labels = {} }: ServiceSpec): unknown {
     .sort(([a], [b]) => compareText(a, b))
 }
 
-/** A stored login may be somebody else's. With another image, a deployer could send it to his own registry, or pull what it opens. */
+/** A stored login may be another user's. By changing the image, a deployer could leak it to another registry, or pull private images. */
 export function mayKeepLogin(rights: Rights, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
   const [was, is] = [repositoriesOf(before ?? {}), repositoriesOf(next)]
   return rights.role === 'admin' || (was[0] === is[0] && is.every((repository) => was.includes(repository)))
 }
 
-/** The service's own first, then those of the steps that get its login. */
+/** The repository of the service's image, then those of the `pre_start` steps that use its login. */
 function repositoriesOf({ TaskTemplate, Labels }: ServiceSpec): readonly string[] {
   const own = TaskTemplate?.ContainerSpec?.Image ?? ''
   const ofSteps = preStartSteps(Labels).flatMap(({ image }) => image ?? [])
@@ -148,7 +148,7 @@ export function modeName(mode: ServiceMode | undefined): string {
 }
 
 export function nextJob({ wallMs }: Writer, current: Service): Service['jobStatus'] {
-  // A one-shot service has the status of a job only from a rollback to its next update.
+  // A one-shot service has a job status only between a rollback and its next update.
   if (current.jobStatus === undefined || !(isJob(current.spec.Mode) || current.schedule)) return undefined
   return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }

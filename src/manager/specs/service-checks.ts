@@ -1,4 +1,4 @@
-// Checks a service's spec against the store: its networks, secrets and configs must exist, and its ports must be free.
+// Checks a service's spec against the store: its networks, secrets and configs must exist.
 
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'

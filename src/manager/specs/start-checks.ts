@@ -1,5 +1,5 @@
-// Refuses values with which no task of a service could start. Docker stores them, and then every task fails; an update stops a running task
-// first. A value that the service already has is never refused, so that it can still be updated and scaled.
+// Refuses values with which no task of a service could start. Docker accepts them, and then every task fails, after the update has already
+// stopped a running task. A value that the service already has is never refused, so that it can still be updated and scaled.
 
 import { constants } from 'node:os'
 import { isVolumeName } from '../../api/data-mounts.ts'
@@ -47,7 +47,7 @@ function isSignal(text: string): boolean {
   return Object.hasOwn(constants.signals, name.replace(/^(?:SIG)?/, 'SIG')) || OTHER_SIGNAL.test(name)
 }
 
-/** Each task expands a template in its own way. */
+/** Values with templates are not checked, because each task expands them differently. */
 const isTemplate = (text: string): boolean => text.includes('{{')
 
 function targetProblem({ Type, Target = '' }: MountSpec): string | undefined {
@@ -96,7 +96,7 @@ function sizeProblems(view: StoreView, { Env = [], Command = [], Args = [] }: Co
   return tooLong.map((what) => `${what} is too long for Linux: ${LIMITS.argumentBytes} bytes at most; use a config`)
 }
 
-/** Linux allows 32 pages. Nodes do not report their page size, and only x86 has a fixed one. */
+/** Linux limits an argument to 32 pages. Nodes do not report their page size, and only x86 has a fixed one. */
 function mayHaveLargePages(view: StoreView): boolean {
   return view
     .list('node')

@@ -26,9 +26,9 @@ function exampleTask(
 }
 
 export interface Trial {
-  /** The spec before an update. It may be older than a limit, such as that for all templates of a service together. */
+  /** The spec before an update. It may predate a limit, such as the limit for all templates of a service together. */
   readonly before?: ServiceSpec | undefined
-  /** Shared with other services. When it is spent, their templates are no longer tried. */
+  /** Shared with other services. Once it is used up, their templates are no longer checked. */
   readonly budget?: TemplateBudget
 }
 

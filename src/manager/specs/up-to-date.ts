@@ -1,4 +1,4 @@
-// Whether a task runs its service's present spec.
+// Whether a task runs its service's current spec.
 
 import type { Task } from '../../api/objects.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -6,7 +6,7 @@ import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 
-/** Whether the task was created from the service's current spec, or from an equivalent one, or stays although its placement has changed. */
+/** Whether the task has the service's current spec or an equivalent one, or is kept although the placement has changed. */
 export function isUpToDate(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   if (service === undefined) return false
