@@ -1,4 +1,4 @@
-// The store as it would be after changes that nobody has proposed yet, for the checks that come before them.
+// Views of the store as it would be after changes that are not proposed yet, for checking those changes in advance.
 
 import { subnetsOf } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
@@ -7,7 +7,7 @@ import type { StoreView } from './types.ts'
 
 export type StackObject = Network | Secret | Config
 
-/** The services no longer hold their ports, routes and addresses. They can still be found by name and id. */
+/** A view in which these services hold no ports, routes or addresses. They can still be found by name and id. */
 export function withoutClaimsOf(view: StoreView, services: readonly Service[]): StoreView {
   if (services.length === 0) return view
   const ids = new Set(services.map(({ id }) => id))
@@ -56,7 +56,7 @@ function overridden(view: StoreView, methods: Partial<StoreView>): StoreView {
   return new Proxy(view, {
     get: (target, key): unknown => {
       const member: unknown = Reflect.get(Object.hasOwn(methods, key) ? methods : target, key)
-      // The view's own methods read its private fields.
+      // Bind methods to the real view, because they read its private fields.
       return typeof member === 'function' ? member.bind(target) : member
     },
   })

@@ -55,7 +55,7 @@ export function decodeObject(bytes: Uint8Array): StoreObject {
   return unpackObject(decodeTransient(bytes) as StoreObject)
 }
 
-/** Most objects stay as they are, and then so does their change. */
+/** Returns the same change if `convert` returns the same object, as it mostly does. */
 function withObject(change: Change, convert: (object: StoreObject) => unknown): Change {
   if (change.kind !== 'create' && change.kind !== 'update') return change
   const object = convert(change.object) as StoreObject

@@ -2,10 +2,10 @@
 
 import type { StoreObject } from '../../api/objects.ts'
 
-/** A task's ids, times, addresses and status. They change with most writes, so they are not measured. */
+/** Estimate for a task's ids, times, addresses and status. They change with most writes, so they are not measured. */
 export const TASK_BYTES = 1536
 
-/** Objects never change, and the tasks of a service share their large parts. */
+/** A cache, which works because objects never change and the tasks of a service share their large parts. */
 const MEASURED = new WeakMap<object, number>()
 
 export function objectBytes(object: StoreObject): number {

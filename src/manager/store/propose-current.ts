@@ -1,4 +1,4 @@
-// Proposes a transaction again while the store refuses it only because its state has moved on.
+// Retries a proposal as long as the store refuses it only because the state has changed in the meantime.
 
 import { managerRefusal } from '../../api/validation/refusal.ts'
 import { errorCode } from '../../lib/errors.ts'

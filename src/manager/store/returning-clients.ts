@@ -1,11 +1,11 @@
-// Clients that write side by side would fall into two groups: while the entry of one is committed, the other waits. So the next entry waits
-// briefly for the clients that were just answered, and one entry serves all. The journal of ext4 batches its syncs in the same way.
+// Concurrent clients tend to split into two groups: one waits while the other's entry is committed. So the next entry waits briefly for the
+// clients that were just answered, and then serves all of them. The journal of ext4 batches its syncs in the same way.
 
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
-/** Timers cannot be shorter, and an entry that is committed faster is not worth saving. */
+/** Timers cannot be shorter, and if commits are faster than this, batching gains nothing. */
 const MIN_WAIT_MS = 1
-/** One slow commit must not hold up the next entry as long. */
+/** One slow commit must not delay the next entry by just as long. */
 const MAX_WAIT_MS = 25
 
 export interface CommittedEntry {
@@ -31,7 +31,7 @@ export class ReturningClients {
     return this.#timer !== undefined
   }
 
-  /** Waits no longer than the commit took, because an entry of their own would cost no more. A single client never waits. */
+  /** Waits at most as long as the commit took, which is what a separate entry for those clients would cost. A single client never waits. */
   expect({ answered, queued, commitMs }: CommittedEntry): void {
     if (answered === 0 || answered + queued < 2 || commitMs < MIN_WAIT_MS) return
     this.#stop()

@@ -1,5 +1,6 @@
-// The store's checks of an assignment where tasks share their slot's room (`Task.sharesRoom`). Sums and claims cannot express that, because
-// they follow from each task alone. Without such tasks, these checks decide as the sums and claims do, and so as an older manager does.
+// The store's checks of an assignment when tasks share their slot's resources (`Task.sharesRoom`). Reservation sums and claims cannot
+// express this, because they count each task separately. Without such tasks, the result is the same as with sums and claims, and so the
+// same as on an older manager.
 
 import { hostPortClaims } from '../../api/kinds/claims.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
@@ -7,7 +8,7 @@ import type { Task } from '../../api/objects.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Reserved, reservationOf } from './reservations.ts'
 
-/** What the other tasks of its node have reserved and `task` cannot use. */
+/** The resources that other tasks on the node have reserved and that `task` cannot use. */
 export function reservedBeside(task: Task, tasksOfNode: readonly Task[]): Reserved {
   const slots = [...groupBy(neighbours(task, tasksOfNode), slotOf).values()]
   const total = (what: keyof Reserved): number =>

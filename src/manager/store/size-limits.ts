@@ -40,7 +40,7 @@ export const SIZE_LIMITS: readonly SizeLimit[] = [
 
 /** Other kinds are small and limited in number, or are needed to operate a full cluster. */
 const REFUSABLE: ReadonlySet<ObjectKind> = new Set(['secret', 'config', 'service', 'revision', 'network'])
-/** A new image, a label or one more replica is always accepted. */
+/** An update that grows by at most this much is always accepted, such as a new image, a label or one more replica. */
 const SMALL_UPDATE_BYTES = 4096
 /** A service may ask for far more replicas than will ever get a task, so only this many count in advance. */
 const EXPECTED_TASKS_MAX = 10_000
@@ -51,7 +51,7 @@ export function usedBytes(view: StoreView, { kinds }: SizeLimit): number {
 
 /** For users' requests: like `proposer`, but throws RESOURCE_EXHAUSTED for a transaction that would pass a limit. */
 export function sizeLimited(proposer: Proposer, view: StoreView, limits = SIZE_LIMITS): Proposer {
-  // Simultaneous requests must not each take the same free room.
+  // Unanswered proposals count too, so that concurrent requests do not all use the same free space.
   const unapplied = new Set<Transaction>()
   const growth = (transaction: Transaction, { kinds }: SizeLimit): number =>
     transaction.reduce((sum, change) => sum + growthBytes(view, change, kinds), 0)
@@ -73,7 +73,7 @@ export function sizeLimited(proposer: Proposer, view: StoreView, limits = SIZE_L
   }
 }
 
-/** With the tasks that will follow, because each one holds a copy of its spec. */
+/** Includes the tasks that the change will create, because each holds a copy of its spec. */
 function growthBytes(view: StoreView, change: Change, kinds: readonly ObjectKind[]): number {
   if (change.kind !== 'create' && change.kind !== 'update') return 0
   const { object } = change
@@ -81,7 +81,7 @@ function growthBytes(view: StoreView, change: Change, kinds: readonly ObjectKind
   const old = view.get(object.kind, object.id)
   const ofTasks = Math.max(0, tasksGrowthBytes(view, object))
   if (!old) return objectBytes(object) + ofTasks
-  // An update also keeps the previous spec, which must not stand in the way of a scale-down.
+  // Compare only the specs: an update also stores the previous spec, and that growth must not block a scale-down.
   const bytes = specBytes(object) - specBytes(old) + ofTasks
   return bytes > SMALL_UPDATE_BYTES ? bytes : 0
 }

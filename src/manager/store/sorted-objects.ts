@@ -39,7 +39,7 @@ class SortedObjects<T extends Identified> {
     this.#own()
     const at = search(this.#items, item.id)
     if (this.#items[at]?.id === item.id) this.#items[at] = item
-    // An array that grows gets room for 16 more, but most groups keep their one object.
+    // Create an array of exact size: growing an array allocates 16 spare slots, but most groups only ever have one object.
     else if (this.#items.length === 0) this.#items = [item]
     else this.#items.splice(at, 0, item)
   }
@@ -73,7 +73,7 @@ function search(items: readonly Identified[], id: string): number {
 /** Limits the time that one merge takes. */
 const MAX_UNMERGED = 1000
 
-/** An object's place in a table, which outlasts its versions. */
+/** An object's row in a table. It stays the same across the object's versions. */
 interface Row<T> extends Identified {
   item: T
 }
@@ -182,7 +182,7 @@ export class GroupedObjects<T extends Identified> {
     return this.#groups.get(key)?.find(wanted)
   }
 
-  /** Like `find`, for all such objects. */
+  /** Like `find`, but returns all matching objects. */
   filter(key: string, wanted: (item: T) => boolean): readonly T[] {
     return this.#groups.get(key)?.filter(wanted) ?? []
   }

@@ -6,14 +6,14 @@ import type { StoreObject } from '../../api/objects.ts'
 import { encodeTransient } from '../../lib/encoding/codec.ts'
 
 function objectHash(object: StoreObject): bigint {
-  // A digest as text is faster than one as a Buffer, which would get memory of its own outside the heap.
+  // A digest as a string is faster than a Buffer, which needs its own allocation outside the heap.
   return Buffer.from(digest('sha1', encodeTransient(object), 'binary'), 'binary').readBigUInt64LE(0)
 }
 
 /** The sum of the objects' hashes, which does not depend on their order. */
 export class StateHash {
   readonly #hashes = new Map<StoreObject, bigint>()
-  /** The longest unchanged come first, because they are the least likely to change again. */
+  /** The objects that have been unchanged longest come first, because they are the least likely to change again. */
   readonly #unhashed = new Set<StoreObject>()
   #sum = 0n
 
@@ -33,7 +33,7 @@ export class StateHash {
     this.#hashes.delete(object)
   }
 
-  /** For an object that counts only by a number. Add the negative number when it is removed. */
+  /** For an object that contributes only a number to the hash. Add the negated number when it is removed. */
   add(number: number): void {
     this.#sum += BigInt(number)
   }

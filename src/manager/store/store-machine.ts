@@ -16,8 +16,8 @@ export const CHECKPOINT_INTERVAL = 1000
 const CHECKPOINTS_KEPT = 16
 
 /**
- * Objects are hashed as late as possible, because a new task changes several times within seconds. An entry can hash this many more than
- * it changes, so this many for each entry before the next checkpoint may wait.
+ * Objects are hashed as late as possible, because a new task changes several times within seconds. Each entry can hash this many objects
+ * more than it changes, so this many per entry until the next checkpoint may stay unhashed.
  */
 const SPARE_HASHES = 100
 

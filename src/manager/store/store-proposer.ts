@@ -20,7 +20,7 @@ import {
 
 /** Maximum size of an entry's transactions. An entry may have 1 MiB, of which 4 KiB are left for its other fields and one audit record. */
 const MAX_TRANSACTIONS_BYTES = 1024 * 1024 - 4096
-/** the largest record with the other fields of its object */
+/** size of the largest audit record, plus the other fields of its object */
 const AUDIT_BYTES = MAX_RECORD_BYTES + 700
 /** Maximum number of entries that are being committed at the same time. It is high enough to keep the disk and the network busy. */
 const MAX_IN_FLIGHT = 8
@@ -61,7 +61,7 @@ export interface StoreProposerOptions {
   /** Raft's `propose`; resolves with the results of applying the entry on this manager */
   readonly propose: (data: Uint8Array) => Promise<readonly TransactionResult[]>
   readonly takeCheckpoint: () => Checkpoint | undefined
-  /** for its feature level */
+  /** read for the cluster's feature level */
   readonly cluster: () => Cluster | undefined
   readonly clock: Clock
 }
@@ -96,7 +96,7 @@ export class StoreProposer implements Proposer {
   }
 
   propose(transaction: Transaction): Promise<number> {
-    // A transaction that fits without its audit record also fits with it.
+    // The audit record does not count against the limits, so that adding it never makes a transaction too large.
     const records = auditRecordOf(transaction) ? 1 : 0
     // The check of the caller's user does not count either.
     const [first] = transaction
@@ -125,7 +125,7 @@ export class StoreProposer implements Proposer {
     })
   }
 
-  /** An object of a kind that a manager does not know would stop that manager. */
+  /** Refuses objects of a kind that some manager does not know yet, because they would stop that manager. */
   #requireLevels(transaction: Transaction): void {
     for (const change of transaction) {
       if (change.kind !== 'create') continue
@@ -134,10 +134,7 @@ export class StoreProposer implements Proposer {
     }
   }
 
-  /**
-   * Proposes the waiting transactions when the running code has finished, so that all transactions of this code share
-   * an entry.
-   */
+  /** Proposes the waiting transactions in a microtask, so that all transactions from the current synchronous code share an entry. */
   #schedule(): void {
     if (this.#scheduled || !this.#maySend()) return
     this.#scheduled = true

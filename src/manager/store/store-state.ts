@@ -44,7 +44,7 @@ export class StoreState {
     if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.add(cidr, object.id)
   }
 
-  /** A shorter way than `put` for a task whose groups, claims and reservations stay the same, as with most statuses. */
+  /** A faster `put` for a task whose groups, claims and reservations stay the same, as with most status changes. */
   swap(old: Task, next: Task): void {
     this.hash.delete(old)
     this.hash.insert(next)
@@ -57,7 +57,7 @@ export class StoreState {
     this.tables[object.kind].delete(object.id)
   }
 
-  /** The object with the parts that it has in common with its old version, or with another task of the same spec. */
+  /** Returns the object with equal parts shared with its old version, or with another task of the same spec, to save memory. */
   sharing(object: StoreObject, old?: StoreObject): StoreObject {
     if (object.kind !== 'task') return object
     const isSibling = ({ specVersion }: Task): boolean => specVersion === object.specVersion
@@ -65,7 +65,7 @@ export class StoreState {
     return model ? withPartsOf(model, object) : object
   }
 
-  /** Most changes keep an object's groups and claims, and to replace an entry of a large map costs less than to delete and add it. */
+  /** Leaves unchanged groups and claims in place, because replacing an entry of a large map is cheaper than deleting and adding it. */
   #release(object: StoreObject, keptGroups: readonly string[], keptClaims: readonly Claim[]): void {
     const kind = kindOf(object)
     this.sizeBytes[object.kind] -= objectBytes(object)
@@ -102,7 +102,7 @@ function hasSameEncoding(a: unknown, b: unknown): boolean {
   if (Array.isArray(a))
     return Array.isArray(b) && a.length === b.length && a.every((x, at) => hasSameEncoding(x, b[at]))
   if (!isRecord(a) || !isRecord(b)) return false
-  // With `for … in`, V8 learns too little about the fields, and throws this function's machine code away again and again.
+  // Avoid `for … in`: it gives V8 too little type feedback, so V8 would deoptimize this function again and again.
   const [fields, others] = [Object.keys(a), Object.keys(b)]
   return (
     fields.length === others.length &&

@@ -28,7 +28,7 @@ export type Change =
    */
   | { readonly kind: 'check'; readonly objectKind: ObjectKind; readonly id: string; readonly expectedVersion: number }
 
-/** Changes that are applied together or not at all. At most 200, and then possibly the creation of their audit record. */
+/** Changes that are applied together or not at all: at most 200, optionally followed by the creation of their audit record. */
 export type Transaction = readonly Change[]
 
 export const MAX_CHANGES_PER_ENTRY = 200
@@ -84,9 +84,9 @@ export interface StoreView {
   /** all objects of a kind, sorted by id; audit records in the order of their arrival */
   list<K extends ObjectKind>(kind: K): readonly ObjectsByKind[K][]
   count(kind: ObjectKind): number
-  /** about what all objects of the kind take in a backup, also those that the view hides */
+  /** approximate size of all objects of the kind in a backup, including those that the view hides */
   sizeBytes(kind: ObjectKind): number
-  /** The node's version since which its spec is unchanged. Managers may differ: none knows a version before its snapshot. */
+  /** The node's version since which its spec is unchanged. Managers may differ, because none knows of versions before its snapshot. */
   specUnchangedSince(node: ObjectsByKind['node']): number
   /** finds an object by its unique name; case matters only for users and stacks */
   byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined
@@ -117,7 +117,7 @@ export interface StoreView {
   tasksUsingNetwork(networkId: string): readonly ObjectsByKind['task'][]
   ingressNetwork(): ObjectsByKind['network'] | undefined
   networkWithVni(vni: number): ObjectsByKind['network'] | undefined
-  /** the subnets of all networks with the networks' ids, also of those that the view hides */
+  /** the subnets of all networks with the networks' ids, including networks that the view hides */
   subnets(): ReadonlyCidrTree<string>
   /** the service that publishes this port in ingress mode */
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined
