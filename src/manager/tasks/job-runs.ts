@@ -20,7 +20,7 @@ export function asJob(stored: Service): Service {
   return { ...service, spec: { ...spec, Mode: isGlobal(spec) ? { GlobalJob: {} } : { ReplicatedJob } } }
 }
 
-/** The login for the images of the service's tasks. That of a newer spec may be for another registry than the run's. */
+/** The registry login for the service's tasks. A run keeps its own login, because a newer spec's may be for another registry. */
 export function loginOfTasks(service: Service | undefined): string {
   return (service?.schedule?.runTemplate ?? service)?.registryAuth ?? ''
 }

@@ -1,6 +1,6 @@
-// A migration runs once and to its end. It is a `pre_start` step, or a job or one-shot service whose completion another service waits for.
-// Whatever stops, replaces or moves tasks asks here first. Only a user ends one: with `service rm`, `service update --force`, a scale
-// down, or `node rm` for a node that does not return.
+// A migration runs once, to completion. It is a `pre_start` step, or a job or one-shot service whose completion another service waits for.
+// Code that stops, replaces or moves tasks checks here first. Only a user can end a migration: with `service rm`, `service update --force`,
+// a scale-down, or `node rm` for a node that does not return.
 
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
@@ -11,7 +11,7 @@ import type { StoreView } from '../store/types.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
 
-/** By the store's list of services, which stays the same until one changes, or by a release's list of revisions. */
+/** A cache. Its key is the store's list of services, which stays the same until one changes, or a release's list of revisions. */
 const AWAITED = new WeakMap<object, ReadonlySet<string>>()
 
 /** @param run a task, which may have an older spec than its service; by default the service's own spec counts */
@@ -24,10 +24,10 @@ export function isMigration(
   if (schedule || !endsForGood(spec, run.spec)) return false
   const services = view.list('service')
   if (awaitedBy(services, () => services).has(spec.Name ?? '')) return true
-  // The services that wait get their specs only afterwards, and lose them in a rollback.
+  // Check releases too: dependent services get their new specs only after the migration, and lose them in a rollback.
   const history = view.releasesOf(spec.Labels?.[STACK_LABEL] ?? '')
   const origin = history.findLast(({ baseIndex }) => baseIndex < run.specVersion)
-  // A service that becomes a one-shot service may have a task that never ends.
+  // Use the newest release only for a job: a service that becomes a one-shot service may still have a task that never ends.
   return [origin, isJob(spec) && history.at(-1)].some((release) => release && isMigrationIn(view, release, spec))
 }
 
@@ -40,8 +40,8 @@ export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSp
 }
 
 /**
- * Whether the task must be neither stopped nor given a successor. It counts from its assignment on, because the report of its start may
- * be on its way. It also counts on a node that is down, which may only be cut off.
+ * Whether the task must be neither stopped nor replaced. This holds from its assignment on, because the report of its start may be in
+ * flight. It also holds on a node that is down, which may only be disconnected.
  */
 export function isRunningMigration(view: StoreView, task: Task): boolean {
   if (!isLive(task) || !mayRun(task) || task.desiredState === 'ready' || !view.get('node', task.nodeId)) return false
@@ -51,13 +51,13 @@ export function isRunningMigration(view: StoreView, task: Task): boolean {
   return isMigration(view, service, task)
 }
 
-/** Whether the task is a one-shot migration that has not completed, and its service was updated since. Even the same spec tries it again. */
+/** Whether the task is a one-shot migration that did not complete, and its service was updated since, even with the same spec. */
 export function isToBeRepeated(view: StoreView, service: Service, task: Task): boolean {
   if (task.specVersion === service.specVersion || isJob(service.spec) || task.status.state === 'complete') return false
   return (hasEnded(task) || !isLive(task)) && isMigration(view, service)
 }
 
-/** Whether a service still waits for the first completion of this one, so that no spec of it is an old migration. */
+/** Whether another service still waits for this one's first completion, in which case no spec of this one is an old migration. */
 export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean {
   const waitsForIt = ({ status: { state, wait } }: Task): boolean =>
     state === 'pending' && wait?.For === 'services' && wait.Services.some(({ Name }) => Name === spec.Name)
@@ -65,7 +65,7 @@ export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean 
   return view.list('service').some((other) => view.tasksOfService(other.id).some(waitsForIt))
 }
 
-/** The service starts no task until its next update. A one-shot service has the status of a job for that time. */
+/** Makes the service start no task until its next update. Until then, a one-shot service has a job status. */
 export function withoutRun(service: Service): Service {
   const { jobStatus = { iteration: 0, lastExecution: service.meta.createdAt } } = service
   return {
@@ -75,7 +75,7 @@ export function withoutRun(service: Service): Service {
   }
 }
 
-/** A label or a scale must not run the old spec that a rollback has given to a one-shot service. @param next after a user's update */
+/** Keeps a rolled-back one-shot service idle after a label change or scaling, so that its old spec does not run again. */
 export function keepingIdle(current: Service, next: Service): Service {
   const isSame = specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
   return current.jobStatus?.isIdle && !next.jobStatus && isSame ? { ...next, jobStatus: current.jobStatus } : next

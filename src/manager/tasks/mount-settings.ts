@@ -6,12 +6,12 @@ import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** An engine never changes the labels of a volume, so the mount's labels replace them. Otherwise a stack file could not change them. */
+/** The mount's labels override the volume's, because an engine never changes a volume's labels and a stack file must be able to. */
 export function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
   return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
 }
 
-/** What the next task of the slot will have. */
+/** The spec and labels that the slot's next task will have. */
 export function slotOf({ id, spec }: Service, slot: number): SlotSpec {
   return {
     spec: spec.TaskTemplate ?? {},

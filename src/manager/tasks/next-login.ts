@@ -1,5 +1,5 @@
-// Decides which registry login a service has after an update or a rollback. Docker stores whatever it gets, so one deployment from a machine
-// that is not logged in leaves a service that runs until a node needs its image.
+// Decides which registry login a service has after an update or a rollback. Docker stores whatever it gets, so after one deployment from a
+// machine that is not logged in, a service fails as soon as a node must pull its image.
 
 import type { Service, Task } from '../../api/objects.ts'
 import { decodeLogin, hasCredentials, paddedLogin, registryHost } from '../../api/registry-login.ts'
@@ -9,7 +9,7 @@ import { registryOfImage, repositoryOfImage } from '../../api/validation/image-r
 
 const DOCKER_HUB_HOSTS: ReadonlySet<string> = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io'])
 
-/** How registries, and engines with either image store, word a refused login. A task's status has only the text. */
+/** The error texts of registries and engines (with either image store) for a refused login. A task's status has no error code. */
 const REFUSED_LOGIN =
   /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden/i
 
@@ -26,8 +26,8 @@ export function nextLogin(current: Service, next: ServiceSpec, offered: string):
 }
 
 /**
- * The login with which a service returns to its `previous` spec. Docker takes the previous login, whose password may have been changed
- * since. So the newer one stays, unless it may be what the rollback is to undo, or may not open the previous image.
+ * The login for a service that rolls back to its `previous` spec. Docker uses the previous login, whose password may have changed since. So
+ * the current login stays, unless it may be what the rollback should undo, or may not give access to the previous image.
  */
 export function loginAfterRollback(current: Service, previous: ServiceSpec, tasks: readonly Task[]): string {
   const isOnlyChange = specsEqual(current.spec, previous)
@@ -42,7 +42,7 @@ function wasRefused({ specVersion }: Service, tasks: readonly Task[]): boolean {
   )
 }
 
-/** Another user's login counts only for the same repository: a token is often valid for one project. */
+/** Whether the current login gives access to the previous image. Another user's login counts only for the same repository. */
 function opens(current: Service, previous: ServiceSpec): boolean {
   const { registryAuth, previousRegistryAuth, spec } = current
   if (!hasCredentials(registryAuth) || !isSame(registryOfLogin(current), registryOf(previous))) return false

@@ -7,7 +7,7 @@ import { currentRun } from './job-runs.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'
 
-/** Where Docker's policy has no limit. A recorded run must end, because it holds back the later ones. */
+/** The limit for a job's run if its restart policy has none. A run must end, because later runs wait for it. */
 const RESTARTS_IN_A_RUN = 2
 
 export function shouldRestart(service: Service, task: Task, slotTasks: readonly Task[]): boolean {
@@ -21,7 +21,7 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
     return attempts.length <= (maxAttempts || RESTARTS_IN_A_RUN)
   }
   if (maxAttempts === 0) return true
-  // Reboots and drains must not use up the attempts of a service. A job may have done a part of its work, so there each attempt counts.
+  // Reboots and drains must not use up a service's attempts. For a job, every attempt counts, because it may have done part of its work.
   const countsAll = isJob(service.spec)
   if (!countsAll && task.status.cause?.EndedByNode) return true
   const isAttempt = ({ origin }: Task): boolean => origin?.kind === 'restart' && (countsAll || !origin.isAfterLostNode)

@@ -68,12 +68,12 @@ export function slotsOf(tasks: readonly Task[], byNode: boolean): readonly Slot[
   return slots.sort((a, b) => a.slot - b.slot || compareText(a.key, b.key))
 }
 
-/** The task's `Slot.key`, in a service that is no job. */
+/** The task's `Slot.key`, in a service that is not a job. */
 export function slotKey({ slot, nodeId }: Task): string {
   return slot > 0 ? String(slot) : nodeId
 }
 
-/** Since when the slot has waited for this task: a prepared successor may have waited long for its turn. */
+/** When the task became due to start: at its turn if it was a prepared successor, otherwise at its creation. */
 export function dueMs({ turnAt, meta }: Task): number {
   return parseTime(turnAt ?? meta.createdAt)
 }

@@ -30,8 +30,9 @@ export class DirtyTasks {
 
   /**
    * Returns whether the task is out of date. A task is up to date in three cases: its spec version is current; its task spec, endpoint
-   * spec, container options, hooks and host-mode addresses are the same as the service's; or only the placement has changed and the task's node
-   * still meets the constraints. A task that may have an admin's socket against its service's role is never up to date.
+   * spec, container options, hooks and host-mode addresses are the same as the service's; or only the placement has changed and the task's
+   * node still meets the constraints. A task is always out of date if its service limits the socket to a role and the task may still have
+   * an admin's socket.
    */
   has(task: Task, node: Node | undefined): boolean {
     if (mayHaveAdminSocket(this.#service, task)) return true
@@ -49,7 +50,7 @@ export class DirtyTasks {
 }
 
 function mayHaveAdminSocket({ spec }: Service, { hasRoleSocket, status }: Task): boolean {
-  // A task that has completed has no socket, and must not run again.
+  // A completed task is exempt: it has no socket, and must not run again.
   return !hasRoleSocket && status.state !== 'complete' && hasSocketRole(spec.Labels)
 }
 
@@ -58,12 +59,12 @@ function hasNewCredentials({ registryAuth, previousRegistryAuth, previousSpec }:
 }
 
 function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
-  // The proxy cannot reach a task from before the service's first route.
+  // The proxy cannot reach a task that was created before the service's first route.
   if (httpRole && !task.httpRole) return 'other'
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'
   if (!sameTaskHooks(spec.Labels, task.serviceLabels)) return 'other'
   if (checksReadiness(spec.Labels) !== checksReadiness(task.serviceLabels)) return 'other'
-  // A running container keeps its socket. Which role that socket has is read at each request.
+  // A running container keeps its socket. Only whether it has a role matters here, because the role is read at each request.
   if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   const wanted = spec.TaskTemplate ?? {}
