@@ -1,4 +1,4 @@
-// Asks nodes for their usage. A node that is down, silent or too old costs the answer only its own part, and little time.
+// Asks nodes for their usage. A node that is down, silent or too old is left out, and delays the answer only a little.
 
 import { LEVELS } from '../../api/feature-levels.ts'
 import { LIMITS } from '../../api/limits.ts'

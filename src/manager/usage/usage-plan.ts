@@ -1,4 +1,4 @@
-// Decides what a request for usage covers: which services count, which nodes are asked, and for which steps.
+// Decides what a request for usage covers: which services count, which nodes are asked, and for which time steps.
 
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Service } from '../../api/objects.ts'
@@ -18,7 +18,7 @@ export interface UsageRequest {
   /** '' for all */
   readonly stack: string
   readonly node: string
-  /** at most the span of the last tier; undefined: no history */
+  /** at most the span of the coarsest history tier; undefined: no history */
   readonly sinceMs: number | undefined
 }
 
@@ -26,18 +26,18 @@ export interface UsagePlan {
   readonly query: UsageQuery
   /** the services that count */
   readonly services: readonly Service[]
-  /** those of them that have a row even without usage */
+  /** the services that get a row even without usage */
   readonly listed: readonly Service[]
   /** the nodes that pass the filter */
   readonly nodes: readonly Node[]
-  /** those of them that may have something to report */
+  /** the nodes that pass the filter and may have something to report */
   readonly asked: readonly Node[]
-  /** the node, if the request is about a single one as a whole */
+  /** set if the request is for the total usage of a single node */
   readonly machine: Node | undefined
 }
 
 /**
- * @param view the caller's
+ * @param view the caller's scoped view
  * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
  */
 export function usagePlan(view: StoreView, rights: Rights, request: UsageRequest, nowMs: number): UsagePlan {
@@ -57,7 +57,7 @@ export function usagePlan(view: StoreView, rights: Rights, request: UsageRequest
   // A node keeps the history of a service for longer than the store keeps its tasks.
   const mayHaveHistory = ({ downSince }: Node): boolean =>
     sinceMs !== undefined && by !== 'task' && !(parseTime(downSince) < nowMs - sinceMs)
-  // A node knows only the stack in which a task began. The service may have left it, so its members must not see what is removed.
+  // Callers limited to stacks do not see removed services: a node knows only a task's first stack, which the service may have left.
   const hasRemoved = sinceMs !== undefined && !isNamed && rights.stacks === undefined
   const existing = all.filter((service) => !counts(service)).map(({ id }) => id)
   const machine = by === 'node' && request.node !== '' ? nodes[0] : undefined

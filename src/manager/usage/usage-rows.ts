@@ -31,7 +31,7 @@ interface Draft {
   readonly history: HistoryRow[]
 }
 
-/** @param view the caller's */
+/** @param view the caller's scoped view */
 export function usageRows(view: StoreView, plan: UsagePlan, answers: NodeAnswers): UsageJson {
   const missing = plan.asked.flatMap((node) => {
     const answer = answers.get(node.id)
@@ -137,9 +137,9 @@ function nodeName(node: Node): string {
   return node.description.Hostname || node.id
 }
 
-// What the answer of `GET /swarmd/stats` adds about a single node: who has reserved its room, and its disks.
+// The extra details of `GET /swarmd/stats` for a single node: which services have reserved its resources, and its disks.
 
-/** @param view the caller's. The sum has everybody's tasks, as in `why`. */
+/** @param view the caller's scoped view. The total still includes hidden tasks, as in `why`. */
 export function machineJson(view: StoreView, { id }: Node, report: UsageReport | string | undefined): MachineJson {
   const whole = wholeView(view)
   const holding = whole.tasksOfNode(id).filter((task) => occupiesNode(task) || keepsRoom(whole, task))
@@ -174,7 +174,7 @@ function usageSeries(parts: readonly HistoryRow[], { nowMs, stepMs, steps }: Usa
       }
       return sum === null ? null : rounded(name, sum)
     })
-  // A service that has moved has lived on each node for a part of the time only.
+  // Weight each node's mean by its time, because a service that has moved ran on each node for only part of the period.
   const livedMs = Math.max(1, ...parts.map((part) => part.livedMs))
   return {
     StartMs: (Math.floor(nowMs / stepMs) - steps + 1) * stepMs,
@@ -191,7 +191,7 @@ function usageSeries(parts: readonly HistoryRow[], { nowMs, stepMs, steps }: Usa
   }
 }
 
-/** Further digits would be noise, and most of an answer's bytes. */
+/** Further digits would be noise, and would make up most of the answer's size. */
 function rounded(name: keyof UsageColumns, value: number): number {
   return name === 'Cores' ? Math.round(value * 1e5) / 1e5 : Math.round(value)
 }
