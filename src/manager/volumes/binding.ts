@@ -83,8 +83,8 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
 }
 
 /**
- * Gives a waiting task's slot its claims on the data that it has found, such as that of a renamed service. Copies, drains and the checks of
- * `node rm` go by claims.
+ * Gives a waiting task's slot claims on the data that it has found, such as that of a renamed service. Copies, drains and the checks of
+ * `node rm` rely on claims.
  */
 export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'changes' | 'places'> {
   const task = inItsSlot(given)
@@ -108,7 +108,7 @@ function newClaim(task: Task, since: string): VolumeSlot {
   return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since }
 }
 
-/** A slot that finds data is as senior as that data. */
+/** A slot that finds existing data gets that data's age as its seniority. */
 function inUseSince({ slots, meta }: Volume): string {
   return slots.toSorted(bySeniority)[0]?.since ?? meta.createdAt
 }
@@ -141,7 +141,7 @@ function bindMount(
   })
   if (!writes || !hasLastingSlot(view, task)) {
     const isTied = data.kind === 'found' && here !== undefined && !mayBeNew(view, here)
-    // With a record, the services that come after a job find what it has written.
+    // Create a record, so that services that start after a job find what it has written.
     const changes = here ? [visited(view, task, mount, here)] : writes && data.kind !== 'any' ? [create([])] : []
     return { changes, notice, required: isTied ? requirement(here) : undefined }
   }
@@ -168,7 +168,7 @@ function bindMount(
   }
 }
 
-/** A job leaves the data to those that have had it. */
+/** A job or global task takes no claim on the volume. A global task that writes is only noted as its `guest`. */
 function visited(view: StoreView, task: Task, { writes }: DataMount, volume: Volume): Change {
   const guest = { service: task.serviceName, stack: stackOf(task) }
   const isNew = writes && isOfGlobalService(view, task) && !isDeepStrictEqual(guest, volume.guest)
@@ -179,7 +179,7 @@ function stackOf({ serviceLabels }: Task): string {
   return serviceLabels[STACK_LABEL] ?? ''
 }
 
-/** Removing a stack and its volumes, then deploying it again, is the usual way to start afresh. */
+/** Whether the volume may be replaced by a new one: removing a stack and its volumes and deploying again is the usual way to reset it. */
 function mayBeNew(view: StoreView, volume: Volume): boolean {
   const { copies, move, slots } = volume
   return (

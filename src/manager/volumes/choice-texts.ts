@@ -13,7 +13,7 @@ const MAX_CHOICES = 5
 
 export const RESTORE_ADVICE = 'restore a backup if you have one'
 
-/** Names a volume and its rivals, with the command for each choice. */
+/** Names a volume and those that have diverged from it, with the command for each choice. */
 export function divergenceText(view: StoreView, volume: Volume): string {
   const all = [volume, ...rivalsOf(view, volume)]
   const references = all.map((one) => volumeReference(view, one)).sort()
@@ -49,7 +49,7 @@ function isOfRemovedNode(view: StoreView, { nodeId, awaits }: Volume): boolean {
   return awaits !== 'copies' && !view.get('node', nodeId)
 }
 
-/** Replicas that have shared one side all go to the chosen one. */
+/** A warning that replicas which use another of the volumes will get the chosen one too, although it is not their data. */
 function strangersText(view: StoreView, chosen: Volume, sides: readonly Volume[]): string {
   const writers = lineageOf(chosen)?.writers ?? []
   const strangers = sides
@@ -92,7 +92,7 @@ function choiceOf(view: StoreView, volume: Volume): VolumeChoice | undefined {
     return { command, volume, isFromCopy: true, caveat }
   }
   if (isOfRemovedNode(view, volume)) return undefined
-  // A volume that is gone from its node can be chosen only as what the node has kept of it.
+  // If the volume is gone from its node, only the data that the node has kept of it can be chosen.
   const isGone = volume.presence === 'missing' && !volume.isReplaced
   const data = isGone
     ? view.volumesKeptFrom(volume.spec.Name).findLast(({ nodeId }) => nodeId === volume.nodeId)

@@ -4,20 +4,20 @@ import type { Task } from '../../api/objects.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 
-/** A fenced task has to outlast an election. */
+/** A fenced task must keep running through a normal election. */
 const LEAST_ALONE_MS = 10_000
 /** for the engine to kill the container */
 const KILL_MS = 2_000
 /** for clocks that run at different speeds */
 const DRIFT = 1.05
 
-/** `Task.stopAloneAfterMs` for a writer of a volume with these settings; Infinity: the task runs on. */
+/** `Task.stopAloneAfterMs` for a writer of a volume with these settings; Infinity: the task never stops by itself. */
 export function stopAloneAfterMs({ spec }: Task, { isFenced, copies, waitMs }: CopySettings): number {
   if (!isFenced || copies === 0) return Infinity
   return Math.max(LEAST_ALONE_MS, Math.floor((waitMs - KILL_MS) / DRIFT - stopGraceMs(spec)))
 }
 
-/** How long after its node was lost the task has surely ended; 0 if it is not fenced. */
+/** How long after the loss of its node the task is certain to have ended; 0 if it is not fenced. */
 export function fencedWithinMs(task: Task): number {
   const { stopAloneAfterMs: aloneMs, spec } = task
   return aloneMs === undefined ? 0 : (aloneMs + stopGraceMs(spec)) * DRIFT + KILL_MS

@@ -1,4 +1,4 @@
-// Records for data that a node has and the store did not know.
+// Creates records for data that a node has and the store does not know yet.
 
 import type { Volume } from '../../api/objects.ts'
 import type { VolumeRecord } from '../../api/volumes/record.ts'
@@ -16,7 +16,7 @@ export function created(
   data: Pick<VolumeRecord, 'spec' | 'nodeId' | 'storage'> & Partial<VolumeRecord>,
 ): Change {
   const { nodeId, spec, lineage } = data
-  // A machine that has joined again is a new node, and only its data can say that it is from before the restore.
+  // A machine that has rejoined is a new node, so only its data's lineage can show that the data predates the restore.
   const isFromBefore = isUnheard(view, nodeId) || (lineage?.writers.length && lineage.history !== historyOf(view))
   const isUnexplained = historyOf(view) !== '' && isFromBefore && tasksMounting(view, nodeId, [spec.Name]).length === 0
   return {
@@ -26,8 +26,8 @@ export function created(
 }
 
 /**
- * Follows the change that takes a missing volume's record from its node. A slot could start elsewhere before the next survey has found
- * the data that lies under the name.
+ * Call this when a missing volume's record leaves its node. Creates a record for the other data that the node has under that name, or a
+ * slot could start elsewhere before the next survey finds that data.
  */
 export function uncovered(view: StoreView, volume: Volume, random: Random): Transaction {
   const { spec, nodeId, isReplaced, replacement: lineage } = volume

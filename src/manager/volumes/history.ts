@@ -11,14 +11,14 @@ export function historyOf(view: StoreView): string {
   return view.cluster()?.history?.id ?? ''
 }
 
-/** Whether the node is from before the restore, and has not reported its volumes since. */
+/** Whether the node was in the cluster before the restore, and has not reported its volumes since. */
 export function isUnheard(view: StoreView, nodeId: string): boolean {
   const history = view.cluster()?.history
   const node = history && view.get('node', nodeId)
   return node !== undefined && node.surveyedIn !== history?.id && history?.nodeIds.includes(nodeId) === true
 }
 
-/** Whether the node is unheard and has no session. It will not report the end of its tasks for a long time. */
+/** Whether the node has not reported since the restore and has no session. It will not report the end of its tasks for a long time. */
 export function isSilent(view: StoreView, nodeId: string): boolean {
   return isUnheard(view, nodeId) && view.get('node', nodeId)?.status.state !== 'ready'
 }
@@ -29,7 +29,7 @@ export function unheardNodes(view: StoreView): readonly Node[] {
   return history.nodeIds.flatMap((id) => view.get('node', id) ?? []).filter((node) => node.surveyedIn !== history.id)
 }
 
-/** The unheard nodes that still have time to connect. */
+/** The nodes that have not reported since the restore, and still have time to connect. */
 export function awaitedNodes(view: StoreView): readonly Node[] {
   return unheardNodes(view).filter((node) => !isDown(node))
 }
@@ -41,8 +41,9 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   if (!history || lineage?.history === history.id) return []
   const listed = volume.copies.map(({ nodeId }) => nodeId)
   const holders = [...new Set([volume.nodeId, ...listed, ...(lineage?.holders ?? [])])]
-  // A volume or copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move. An older
-  // swarmd does not know where its copies have gone. Data that only other slots have written may have taken the place of the claimed data.
+  // In these cases any node may have newer data. A missing volume or copy may have become a volume and moved on. An unused branch may be
+  // left from a failed move. An older swarmd does not record where its copies went. Data that only other slots have written may have
+  // replaced the claimed data.
   const writers = lineage?.writers ?? []
   const isOfOthers =
     writers.length > 0 && !writers.some(({ slot }) => volume.slots.some((claim) => claim.slot === slot))
@@ -54,7 +55,7 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
     holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))
   const hasJoinedLater = (id: string): boolean =>
     id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
-  // `volume use` may have made kept data the volume. That is rare, so only a node that may be about to report is waited for.
+  // `volume use` may have turned kept data into the volume. That is rare, so wait only for nodes that are not down.
   const keepers = view.volumesKeptFrom(volume.spec.Name).map(({ nodeId }) => nodeId)
   return [
     ...new Set([

@@ -1,4 +1,4 @@
-// Reads a node's list of volumes. A node is not trusted to keep the limits.
+// Parses a node's list of volumes and enforces the limits, because the node is not trusted.
 
 import { isVolumeName } from '../../api/data-mounts.ts'
 import { type FoundCopies, type FoundVolume, type Inventory, MAX_VOLUMES_PER_NODE } from '../../api/volumes/commands.ts'

@@ -52,9 +52,9 @@ const SOURCE_FAULTS: ReadonlySet<string> = new Set([
 ])
 
 export async function runJob(job: VolumeJob, context: JobContext): Promise<void> {
-  // The write proves that this manager still leads, and its index is a generation that no other job on these volumes has.
+  // The write proves that this manager still leads, and its index is a unique generation number for this job.
   const index = await context.proposer.propose(context.group.map(unchanged))
-  // After a restore, the indexes may be lower than those of the history that it has ended.
+  // After a restore, Raft indexes may be lower than the generations of existing copies.
   const generation = Math.max(index, ...context.group.flatMap(({ copies }) => copies.map((one) => one.generation + 1)))
   const transfer = new Transfer({ ...context, toNodeId: job.nodeId, history: historyOf(context.view) })
   switch (job.kind) {
@@ -75,7 +75,7 @@ async function copy(transfer: Transfer, generation: number, context: JobContext)
   }
   await transfer.approach()
   const made = await transfer.finish(generation, settingsOf(view, group).maxPauseMs)
-  // A request that came during this copy asks for newer data.
+  // A request that arrived during this copy needs newer data, so this copy does not satisfy it.
   const served = group.some(({ copyRequests }) => copyRequests.includes(made.nodeId)) ? made.nodeId : ''
   const withCopy = (volume: Volume): Transaction[number] =>
     updated(volume, {
@@ -87,7 +87,7 @@ async function copy(transfer: Transfer, generation: number, context: JobContext)
   await store(context, (current) => current.map(withCopy))
 }
 
-/** The volume has at least the state of its copy. */
+/** The volume's lineage after a copy: the volume has reached at least the state of its copy. */
 function later(volume: Volume, copied: Lineage | undefined): Lineage | undefined {
   const known = lineageOf(volume)
   return copied?.stamp === volume.stamp && known && contains(copied, known) ? copied : volume.lineage
@@ -102,7 +102,7 @@ async function advanceMove(
   const { group, view } = context
   switch (move.phase) {
     case 'copying':
-      // A node that has just joined may bring data that is newer than this.
+      // Survey the target first: a node that has just joined may have newer data than this volume.
       await context.surveyor.survey(move.toNodeId, Number.MAX_SAFE_INTEGER, context.signal)
       await fetchImages(move.toNodeId, context)
       if (tasksMounting(view, group[0].nodeId, namesOf(group)).length > 0) await transfer.approach()
@@ -116,7 +116,7 @@ async function advanceMove(
   }
 }
 
-/** The tasks run on meanwhile, and a missing image ends the move before it stops them. */
+/** Pulls the images on the target while the tasks still run, so that a missing image ends the move before it stops them. */
 async function fetchImages(toNodeId: string, { group, view, commands, signal }: JobContext): Promise<void> {
   if ((view.get('node', toNodeId)?.olderLevel ?? LEVELS.safeUpdates) < LEVELS.safeUpdates) return
   const following = tasksMounting(view, group[0].nodeId, namesOf(group)).filter(
@@ -124,7 +124,7 @@ async function fetchImages(toNodeId: string, { group, view, commands, signal }: 
   )
   for (const task of new Map(following.map((one) => [one.serviceId, one])).values()) {
     const service = view.get('service', task.serviceId)
-    // No successor follows the task of a job.
+    // A job's task gets no successor.
     if (service && !service.jobStatus)
       await commands.call(toNodeId, { kind: 'fetch-image', image: successorImage(service, task) }, signal)
   }
@@ -143,14 +143,14 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
     const { Name: name, Labels: labels } = record.spec
     const volume = { id: idOf(record), name, stamp: move.id }
     const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
-    // A user who names one side of a divergence has chosen it.
+    // A user who recovers from one of several diverged volumes has chosen it, so it replaces the others.
     const replaces = [record, ...(cause === 'recovery' ? rivalsOf(view, record) : [])].flatMap(
       (one) => lineageOf(one) ?? [],
     )
     const command = { kind: 'install', volume, generation, labels, keepAs, replaces, history: historyOf(view) } as const
     lineages.set(record.id, parseLineage(await commands.call(toNodeId, command, signal)))
   }
-  // The data that has made room needs its record as kept data before its old record goes. Otherwise its slot could start unaware.
+  // The data that was set aside on the target needs a record before its old record is removed, or its slot could start without it.
   if (group.some(({ spec }) => view.volumeAt(toNodeId, spec.Name)))
     await context.surveyor.survey(toNodeId, Number.MAX_SAFE_INTEGER, signal)
   await store(context, (current) => completeMove(view, current, move, lineages, { nowMs: clock.wallMs(), random }))
@@ -175,7 +175,7 @@ async function rename({ nodeId, volume, left }: VolumeJob & { kind: 'rename' }, 
   })
 }
 
-/** Shows the failure on the volumes, and ends their move. */
+/** Records the failure on the volumes. A failed move is abandoned, except a recovery whose copy still exists. */
 export function storeFailure(job: VolumeJob, error: unknown, context: JobContext): Promise<void> {
   const { view, clock } = context
   const reason = errorMessage(error)
@@ -190,7 +190,7 @@ export function storeFailure(job: VolumeJob, error: unknown, context: JobContext
         ...(errorCode(error) === 'PAUSE_TOO_LONG' && { overrun }),
       })
     }
-    // A copy that may be the last one is given up only if it is gone.
+    // A failed recovery is abandoned only if its copy is gone, because that copy may be the last one.
     if (job.kind === 'move' && (!isFromCopy(job.move) || errorCode(error) === 'COPY_MISSING'))
       return abandonMove(view, group, job.move, reason, nowMs)
     const message = `node ${nodeName(view, job.nodeId)} could not ${job.kind === 'move' ? 'use its copy' : 'rename the old volume'}: ${reason}`
@@ -200,7 +200,7 @@ export function storeFailure(job: VolumeJob, error: unknown, context: JobContext
   })
 }
 
-/** Does nothing if the job was aborted, or if a volume is no longer what the job began with. */
+/** Does nothing if the job was aborted, or if a volume's node, stamp or move has changed since the job began. */
 async function store(context: JobContext, build: (current: VolumeGroup) => Transaction): Promise<void> {
   const { group, signal } = context
   await proposeCurrent(context, (view) => {

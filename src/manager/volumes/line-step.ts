@@ -1,4 +1,4 @@
-// The steps that come before all others: the claims go to the valid data of a line, replaced data is set aside, and diverged data is named.
+// The steps with the highest priority: move claims to the valid data of a line, set replaced data aside, and record diverged data.
 
 import type { Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -25,7 +25,7 @@ export function lineStep(view: StoreView, volume: Volume, context: ReconcileCont
   return [updated(volume, { rivals: rivals.length > 0 ? rivals : undefined })]
 }
 
-/** A backup can be older than a volume's first report. If the volume's node is gone too, only the writers that data names lead to it. */
+/** Finds the data by its recorded writers if the backup predates the volume's first report and the volume's node is gone too. */
 function heirOf(view: StoreView, { stamp, nodeId, awaits, slots, spec, copies }: Volume): Volume | undefined {
   if (stamp !== '' || awaits || copies.length > 0 || view.get('node', nodeId)) return undefined
   const isClaimed = ({ service, slot }: Lineage['writers'][number]): boolean =>
@@ -57,7 +57,7 @@ function giveWay(view: StoreView, volume: Volume, valid: Volume, { nowMs, random
   const isGone = !node || presence === 'missing' || lineageOf(volume)?.branch === lineageOf(valid)?.branch
   if (isGone)
     return [removed(volume), updated(valid, { ...inherited, leftBehind: left }), ...uncovered(view, volume, random)]
-  // The node may have given the data to a writer since it last reported. So the record stays until the node can say so.
+  // A task may have written to the data since the node last reported. So the record stays until the node reports again.
   if (node.status.state !== 'ready' || isUnheard(view, nodeId)) {
     if (slots.length === 0 && !volume.rivals) return []
     return [

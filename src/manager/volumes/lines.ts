@@ -9,7 +9,7 @@ import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
 import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
 
-/** What a volume is beside another one. `open`: that depends on a node that has not reported or is away, or on a move that has not ended. */
+/** A volume's status relative to another. `open`: undecided until a node reports or returns, or until a move ends. */
 export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
 
 export interface Relative {
@@ -21,7 +21,7 @@ export function hasLineages(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'lineages')
 }
 
-/** The volumes that compete with this one, each with this one's standing beside it. */
+/** The volumes that compete with this one, each with this volume's standing relative to it. */
 export function relativesOf(view: StoreView, volume: Volume): readonly Relative[] {
   const own = lineageOf(volume)
   if (!own || isKept(volume) || !hasLineages(view)) return []
@@ -31,7 +31,7 @@ export function relativesOf(view: StoreView, volume: Volume): readonly Relative[
     const standing = theirs && standingOf(view, { volume, lineage: own }, { volume: other, lineage: theirs })
     return standing ? [{ other, standing }] : []
   })
-  // Kept data of a later branch proves that the cluster has gone on without this volume, wherever to.
+  // Kept data of a later branch proves that the cluster has continued without this volume, even if the later volume is unknown.
   const later = view.volumesKeptFrom(Name).filter((kept) => {
     const theirs = lineageOf(kept)
     return theirs && !isSpareOf(theirs, own) && replaces(theirs, own)
@@ -40,17 +40,17 @@ export function relativesOf(view: StoreView, volume: Volume): readonly Relative[
   return [...relatives, ...later.map((other): Relative => ({ other, standing: 'diverged' }))]
 }
 
-/** The data between which and this volume only a user can choose. */
+/** The volumes that have diverged from this one. Only a user can choose between them. */
 export function rivalsOf(view: StoreView, volume: Volume): readonly Volume[] {
   return relativesOf(view, volume).flatMap(({ other, standing }) => (standing === 'diverged' ? [other] : []))
 }
 
-/** Whether other data may be the valid one. No task then starts on the volume, and it is neither copied nor moved. */
+/** Whether other data may be the valid version. No task then starts on the volume, and it is neither copied nor moved. */
 export function isContested(view: StoreView, volume: Volume): boolean {
   return relativesOf(view, volume).some(({ standing }) => standing !== 'valid')
 }
 
-/** The contested volumes of a name. A name may have a volume on each of a thousand nodes, so only those with a past are compared. */
+/** The contested volumes of a name. A thousand nodes may each have one, so only those whose records hint at a relation are compared. */
 export function contestedVolumes(view: StoreView, name: string): readonly Volume[] {
   const lines = groupBy(view.volumesNamed(name), (volume) => lineageOf(volume)?.line ?? volume.id)
   const suspects = [...lines.values()].flatMap((line) =>
@@ -67,7 +67,7 @@ interface Side {
   readonly lineage: Lineage
 }
 
-/** undefined if the two have nothing to do with each other. Swapping the sides swaps `valid` and `replaced`. */
+/** undefined if the two volumes are unrelated. Swapping the arguments swaps `valid` and `replaced`. */
 function standingOf(view: StoreView, one: Side, other: Side): Standing | undefined {
   const isReplacing = replaces(one.lineage, other.lineage) || replaces(other.lineage, one.lineage)
   if (one.lineage.line !== other.lineage.line && !isReplacing)
@@ -81,7 +81,7 @@ function standingOf(view: StoreView, one: Side, other: Side): Standing | undefin
     : 'diverged'
 }
 
-/** undefined if it is too early to say. */
+/** Whether `one` wins over `other`; undefined if it is too early to say. */
 function prevails(view: StoreView, one: Side, other: Side): boolean | undefined {
   if (one.lineage.branch === other.lineage.branch) {
     if (!contains(one.lineage, other.lineage)) return false
@@ -94,22 +94,22 @@ function prevails(view: StoreView, one: Side, other: Side): boolean | undefined 
 }
 
 /**
- * Whether the volume's machine may be another node by now, so that the two records describe one folder. Its former node is then down
- * when the time for the return of its swarmd is over. A known divergence outlasts a restart.
+ * Whether the volume's machine may have rejoined as another node, so that two records describe the same folder. The old node then goes down
+ * when its planned stop expires. A known divergence persists through a restart.
  */
 function mayHaveRejoined(view: StoreView, { nodeId, rivals }: Volume): boolean {
   return rivals === undefined && view.get('node', nodeId)?.awayUntil !== undefined
 }
 
-/** A spare without a claim counts only once its parent is known to be gone: the parent may have been written to since. */
+/** A spare (a never-used copy of its parent) without a claim wins only once the parent is gone, since the parent may have newer writes. */
 function isUnusedSpare(spare: Side, parent: Side): boolean {
   const hasNoClaim = spare.volume.slots.length === 0 && parent.volume.presence !== 'missing'
   return hasNoClaim && isSpareOf(spare.lineage, parent.lineage)
 }
 
 /**
- * Whether a slot of the claimed volume may have had the other data in a history that a restore has ended: the store has not known the
- * slot, a user has given the claimed volume up, or an older swarmd, which keeps no lineage, has recovered it.
+ * Whether a slot of the claimed volume may have used the other data between the backup and the restore. This happens if the backup did not
+ * know the slot, a user gave up the claimed volume, or an older swarmd, which keeps no lineage, recovered it.
  */
 function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side): boolean {
   const history = historyOf(view)
@@ -118,7 +118,7 @@ function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side
   const isLater = writtenAt > claimed.lineage.writtenAt && lineage.history !== history
   if (!volume.isUnexplained && !isLater) return false
   const isRemoved = (service: string): boolean => !view.byName('service', service)
-  // Removing a stack decides nothing, so the claims of a removed service count too.
+  // Removing a stack is not a choice between volumes, so the claims of a removed service count too.
   const claims = [
     ...usersOf(view, claimed.volume).map(({ service, slot }) => ({ service: service.spec.Name ?? '', slot })),
     ...claimed.volume.slots.filter(({ service }) => isRemoved(service)),

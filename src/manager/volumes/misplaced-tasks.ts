@@ -1,5 +1,5 @@
-// Finds tasks that run on other data than they should: a writer whose claim has gone to another node, a replica on a borrowed volume whose
-// lender has left, and a reader that started before its writer.
+// Finds tasks that run on the wrong data: a writer whose claim has moved to another node, a replica that uses the volume of another replica
+// that has left, and a reader that started before its writer.
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
@@ -26,7 +26,7 @@ export function misplacedTask(view: StoreView, volume: Volume): Task | undefined
   for (const service of new Set([...sources].flatMap((source) => view.servicesMounting(source)))) {
     if (!service.spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ ReadOnly }) => ReadOnly)) continue
     const tasks = view.tasksOfService(service.id)
-    // One at a time, so that the others go on serving and each finds its place.
+    // Move one reader at a time, so that the others keep serving and each one gets a node.
     const reader = tasks.some(isStarting)
       ? undefined
       : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume))
@@ -48,7 +48,7 @@ function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
   return !isTiedHere && passes(filtersOfSlot(view, task), nodeInfoOf(node, view))
 }
 
-/** Whether a replica reads the volume, or waits for it. A volume that a job has filled has no claims, and must follow a drain all the same. */
+/** Whether a replica reads the volume or waits for it. A volume that a job has filled has no claims, but must still move in a drain. */
 export function hasReaders(view: StoreView, volume: Volume): boolean {
   const reads = (task: Task): boolean =>
     dataMounts(task).some((mount) => {

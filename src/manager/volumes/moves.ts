@@ -1,4 +1,4 @@
-// The transactions of a move. Until the last one, the volume's valid place is the old node, and ending the move lets its tasks run there.
+// The transactions of a move. Until the last one, the old node has the valid volume, so after an abort the tasks run there again.
 
 import type { Task, Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -24,7 +24,7 @@ export function isFromCopy({ cause }: VolumeMove): boolean {
   return cause === 'failover' || cause === 'recovery'
 }
 
-/** Begins a move, or changes its phase. The failure of the last attempt stays, because this one may fail too. */
+/** Begins a move, or changes its phase. The last attempt's failure stays visible, because this attempt may fail too. */
 export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
   return group.map((volume) =>
     updated(volume, { move, problem: isRetry({ ...volume, move }) ? volume.problem : undefined }),
@@ -36,7 +36,7 @@ export function isRetry({ move, problem }: Volume): boolean {
   return move !== undefined && !isFromCopy(move) && problem?.action === 'move' && problem.nodeId !== ''
 }
 
-/** Stops a task that has to follow its volume. Its successor waits until it can. The restart policy does not apply, because nothing has failed. */
+/** Replaces a task that must follow its volume. The successor waits for the volume. Nothing has failed, so no restart policy applies. */
 export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
   const service = asJob(view.get('service', task.serviceId)!)
   const plan = new ServicePlan(view, service, context, { volumes: VOLUME_TIES, routePorts })
@@ -65,7 +65,7 @@ export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, con
   return [unchanged(group[0]), ...(hasSuccessor ? [] : [successor]), ...plan.stop(task, 'shutdown')]
 }
 
-/** Makes the target the volumes' valid place. @param lineages of the installed volumes, by id */
+/** Records that the valid volumes are now on the target. @param lineages of the installed volumes, by id */
 export function completeMove(
   view: StoreView,
   group: VolumeGroup,
@@ -98,7 +98,7 @@ export function completeMove(
   })
 }
 
-/** Ends a move without its result. @param reason undefined if that is no failure */
+/** Aborts a move. @param reason undefined if the abort is not a failure */
 export function abandonMove(
   view: StoreView,
   group: VolumeGroup,

@@ -31,7 +31,7 @@ import {
 } from './volume-users.ts'
 
 export type VolumeStep =
-  /** Nothing is to do until `untilMs`, or until something changes. */
+  /** Nothing to do until `untilMs`, or until something changes. */
   | { readonly kind: 'rest'; readonly untilMs?: number }
   | { readonly kind: 'write'; readonly transaction: Transaction }
   | VolumeJob
@@ -80,7 +80,7 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
     !isDown(view.get('node', id)) &&
     tasksMounting(view, id, namesOf(group)).some((task) => task.standsFor || isRunningMigration(view, task))
   if (move.phase !== 'copying' && [nodeId, move.toNodeId].some(hasStep)) return REST
-  // A reader on the new node would keep the directory that the move replaces.
+  // A reader on the target must stop first, because it would keep using the directory that the move replaces.
   const onTarget = move.phase === 'installing' ? tasksMounting(view, move.toNodeId, namesOf(group)) : []
   const reader = onTarget.find((task) => isLive(task) && view.get('service', task.serviceId))
   if (reader) return write(replaceTask(view, group, reader, context))
@@ -95,7 +95,7 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   return { kind: 'move', nodeId: move.toNodeId, move }
 }
 
-/** Empty if the move goes on. */
+/** Why the move must be abandoned; empty if it continues. */
 function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove): string {
   const { toNodeId, cause, phase } = move
   const source = view.get('node', group[0].nodeId)
@@ -106,9 +106,9 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   if (cause === 'drain' && phase === 'copying' && source?.spec.Availability !== 'drain')
     return 'its node is no longer drained'
   if (phase !== 'installing') return moveObstacle(view, group, toNodeId)
-  // The target's own volume may have made room already. So only a task that was assigned there as the move began counts now.
+  // The target's own volume may already be set aside. So the only obstacle now is a writer that was assigned there as the move began.
   if (tasksMounting(view, toNodeId, namesOf(group), 'writing').length > 0) return targetObstacle(view, group, toNodeId)
-  // The only copy is worth waiting for.
+  // If the target has the only usable copy, wait for it even while it is down.
   const isLastHope = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
   return isDown(target) && !isLastHope ? nodeObstacle(target) : ''
 }
@@ -118,7 +118,7 @@ function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext):
   if (group[0].copyRequests.length > 0)
     return write(failedCopy(view, group, group[0].copyRequests[0]!, sourceObstacle(view, group), nowMs))
   const takeover = takeoverOf(view, group, context)
-  // Resources that become free cause no event here.
+  // Poll, because freed resources do not trigger this controller.
   if (takeover.kind === 'never') return takeover.reason ? { kind: 'rest', untilMs: nowMs + RETRY_MS } : REST
   const { atMs, copy } = takeover
   if (atMs > nowMs) return { kind: 'rest', untilMs: atMs }
@@ -183,7 +183,7 @@ function refusals(view: StoreView, group: VolumeGroup, targets: readonly string[
   return reasons.length > 0 ? ` (${reasons.sort().join('; ')})` : ''
 }
 
-/** Each attempt that overruns its pause stops the service for nothing, so such attempts become rare. Another limit ends the delay. */
+/** A copy that exceeds its pause limit interrupts the service for nothing, so its retries back off. Changing the limit ends the delay. */
 function copyRetryMs(problem: VolumeProblem | undefined, everyMs: number, maxPauseMs: number): number {
   const { count = 0, maxPauseMs: limitMs } = problem?.overrun ?? {}
   if (count === 0) return Math.min(everyMs, 2 * RETRY_MS)
@@ -195,7 +195,7 @@ function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeS
     for (const left of volume.leftBehind) {
       const { nodeId } = left
       const node = view.get('node', nodeId)
-      // A writer of another volume under that name is not in the way, because the node renames only the one with this stamp.
+      // A writer of another volume with that name is no obstacle, because the node renames only the volume with this stamp.
       const isWritten =
         !view.volumeAt(nodeId, volume.spec.Name)?.slots.length &&
         tasksMounting(view, nodeId, [volume.spec.Name], 'writing').length > 0
@@ -223,7 +223,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
 }
 
-/** Whether a removed service may return to the volume, whose node was removed too. The labels of its next deployment decide that. */
+/** Whether a removed service may be deployed again and need the volume, whose node was removed too. Its next labels decide that. */
 function awaitsService(view: StoreView, { slots, presence, storage, spec }: Volume): boolean {
   const hasData = presence === 'present' && storage !== 'shared' && !spec.Name.startsWith('/')
   return hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
@@ -244,7 +244,7 @@ export function failedCopy(
   )
 }
 
-/** Sets the problem that no attempt is possible, or clears such a problem if `message` is empty. undefined if nothing changes. */
+/** Shows why no attempt is possible, or clears such a problem if `message` is empty. undefined if nothing changes. */
 function showing(
   group: VolumeGroup,
   action: VolumeProblem['action'],
@@ -261,7 +261,7 @@ function showing(
   return changes.length > 0 ? write(changes) : undefined
 }
 
-/** The cause of a failure may lie with the source, so the delay holds for every target. */
+/** The cause of a failure may be the source, so the delay applies to every target. */
 function retryAtMs({ problem }: Volume, action: VolumeProblem['action'], delayMs: number, nowMs: number): number {
   return problem?.action === action && problem.nodeId !== '' ? endOfWait(parseTime(problem.at), delayMs, nowMs) : 0
 }

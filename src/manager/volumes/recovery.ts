@@ -1,4 +1,4 @@
-// Decides whether and when a copy takes over by itself from a volume whose node is down.
+// Decides whether and when a copy automatically replaces a volume whose node is down.
 
 import type { Volume } from '../../api/objects.ts'
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
@@ -28,7 +28,7 @@ import {
 } from './volume-users.ts'
 
 export interface KeeperContext extends ReconcileContext {
-  /** wall time; the records of nodes are from before it until the nodes have connected */
+  /** wall time; until the nodes have connected, their records date from before it */
   readonly leadsSinceMs?: number
 }
 
@@ -60,11 +60,11 @@ export function takeoverOf(
   if (ageAtLossMs(copy, lostMs, context.nowMs) > maxAgeMs)
     return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
   if (!holder) return { kind: 'due', atMs: context.nowMs, copy }
-  // What has kept the copy's node away, such as a power cut, may keep the holder away just as long.
+  // Count from the return of the copy's node: what kept it away, such as a power cut, may keep the volume's node away just as long.
   const returns = [parseTime(target.readySince ?? ''), context.leadsSinceMs ?? 0]
   const sinceMs = Math.max(lostMs, ...returns.filter((atMs) => atMs > 0 && !isFromTheFuture(atMs, context.nowMs)))
   const fencedMs = tasksMounting(view, nodeId, namesOf(group), 'writing').map(fencedWithinMs)
-  // A holder that has shut down in order probably reboots, and has all the data.
+  // Wait longer for a node that has shut down cleanly: it is probably rebooting, and has all the data.
   const rebootMs = Math.min(PLANNED_STOP_MS, Math.max(0, parseTime(holder.awayUntil ?? '') - sinceMs || 0))
   return { kind: 'due', atMs: endOfWatch(sinceMs, rebootMs + Math.max(waitMs, ...fencedMs), context), copy }
 }
@@ -73,13 +73,13 @@ export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCop
   return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId, true))
 }
 
-/** If only one of the two dates lies in the future, they come from different clocks. The copy is then at most as old as it is now. */
+/** If only one of the two times is in the future, they come from different clocks. The copy's current age is then an upper bound. */
 function ageAtLossMs({ takenAt }: VolumeCopy, lostMs: number, nowMs: number): number {
   const takenMs = parseTime(takenAt)
   return isFromTheFuture(takenMs, nowMs) === isFromTheFuture(lostMs, nowMs) ? lostMs - takenMs : ageMs(takenMs, nowMs)
 }
 
-/** A history that a restore has ended may have set the volume itself aside. */
+/** Kept data of the volume that is newer than the copy. The volume may have been set aside between the backup and the restore. */
 function keptAfter(view: StoreView, volume: Volume, { takenAt }: VolumeCopy): readonly Volume[] {
   const branch = lineageOf(volume)?.branch
   return view
@@ -88,7 +88,7 @@ function keptAfter(view: StoreView, volume: Volume, { takenAt }: VolumeCopy): re
     .filter(({ lineage }) => lineage && lineage.branch === branch && lineage.writtenAt > takenAt)
 }
 
-/** Data that no replica needs now can wait for its node, which costs no write. */
+/** Whether a replica needs the data now. Other data can wait for its node, so that no write is lost. */
 function isWanted(view: StoreView, volume: Volume): boolean {
   return usersOf(view, volume).some(
     ({ service, slot }) =>

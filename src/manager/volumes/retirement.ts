@@ -1,4 +1,4 @@
-// Decides whether a node can leave the cluster without taking data along that a service's slot returns to. Pure.
+// Decides whether a node can leave the cluster without taking away data that a service's slot still needs. Pure.
 
 import type { Node, Volume } from '../../api/objects.ts'
 import type { HoldJson } from '../../api/retirement.ts'
@@ -27,8 +27,8 @@ const PHASES: Readonly<Record<VolumeMove['phase'], string>> = {
 type Finding = Omit<HoldJson, 'ID' | 'Subject'>
 
 /**
- * Lists the volumes that need the node; empty if it can leave. `swarm leave` and `node rm` wait while all holds pass, and refuse otherwise.
- * The id of a hold is that of its group's first volume.
+ * Lists the volumes that need the node; empty if it can leave. `swarm leave` and `node rm` wait if all holds will end by themselves
+ * (`Passes`), and refuse otherwise. The id of a hold is that of its group's first volume.
  */
 export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): readonly HoldJson[] {
   const node = view.get('node', nodeId)
@@ -51,7 +51,7 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
   return holds.length > 0 ? holds : asUnheard(view, node)
 }
 
-/** The records do not know what the node has got since the backup. */
+/** The records do not show what data the node has received since the backup. */
 function asUnheard(view: StoreView, node: Node): readonly HoldJson[] {
   if (!isUnheard(view, node.id)) return []
   const volume = view.list('volume').find((one) => isUsed(view, [one]) && nodesInDoubt(view, one).includes(node.id))
@@ -100,7 +100,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle:
   return { Passes: true, State: problem.message, FailedAt: problem.at, Loss, Advice }
 }
 
-/** @param obstacle empty if only a target is lacking */
+/** @param obstacle empty if the only problem is that there is no target */
 function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
   const [first] = group
   const fixed = group.find(({ storage }) => storage !== 'plain')
@@ -123,7 +123,7 @@ function asTarget(view: StoreView, group: VolumeGroup, node: Node): Finding | un
   const { move } = first
   if (move?.toNodeId !== node.id) return undefined
   if (isFromCopy(move)) return recovering(view, group, move, lossOf(view, group, node.id))
-  // The managers give up such a move, or move the volume on afterwards.
+  // The managers will abandon such a move, or move the volume again afterwards.
   if (isDown(node) || node.spec.Availability === 'drain') return { Passes: true, State: moveText(view, move) }
   const Advice = [`\`swarmctl volume move --stop ${volumeReference(view, first)}\` ends the move`]
   return { Passes: false, State: moveText(view, move), Loss: 'the move fails', Advice }
@@ -140,7 +140,7 @@ function recovering(view: StoreView, group: VolumeGroup, move: VolumeMove, Loss:
 
 function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {
   const own = wholeCopies(group).find(({ nodeId }) => nodeId === node.id)
-  // A removed service may return, and would find no trace of a volume that is gone with its last copy.
+  // A removed service may be deployed again. Without the last copy of a missing volume, it would find no trace of that volume.
   const isLastTrace = group.some(({ presence, slots }) => presence === 'missing' && slots.length > 0)
   if (!own || !(isUsed(view, group) || isLastTrace)) return undefined
   const isAsGood = ({ generation, nodeId }: VolumeCopy): boolean =>
@@ -167,7 +167,7 @@ function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: nu
   }
 }
 
-/** Old data that keeps the volume's name would pass for the volume if the machine ever ran the service again. */
+/** Old data must be renamed first, or it would be mistaken for the volume if the machine ever ran the service again. */
 function asFormerHolder(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
   const isRenamed = ({ leftBehind, problem, move, spec }: Volume): boolean =>
     leftBehind.some(({ nodeId }) => nodeId === node.id) &&
@@ -186,7 +186,7 @@ function isRecent({ meta }: Node, nowMs: number): boolean {
   return Math.abs(nowMs - parseTime(meta.updatedAt)) < SETTLE_MS
 }
 
-/** After an election, a node is unknown for moments; after a restore, a lost one is unknown for long. */
+/** An unknown node is away only after SETTLE_MS: all nodes are briefly unknown after an election, but lost ones stay so after a restore. */
 function isAway(node: Node | undefined, nowMs: number): boolean {
   return !node || isDown(node) || (node.status.state !== 'ready' && !isRecent(node, nowMs))
 }

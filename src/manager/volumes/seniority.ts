@@ -1,5 +1,5 @@
-// The order in which the slots of a service have come to their data. A service that is scaled down keeps its oldest data, and one that is scaled
-// up returns to it.
+// Seniority is the order in which the slots of a service got their data. A service that is scaled down keeps its oldest data, and one that
+// is scaled up reuses the oldest data first.
 
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
@@ -9,12 +9,12 @@ import type { StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isInService, usersOf } from './volume-users.ts'
 
-/** An older swarmd has left claims without a time. Those of running tasks get one, so the others belong to slots that were scaled away. */
+/** Claims without a time sort last. They come from an older swarmd and belong to removed slots, since running tasks' claims get a time. */
 export function bySeniority(a: VolumeSlot, b: VolumeSlot): number {
   return compareText(a.since ?? '~', b.since ?? '~') || a.slot - b.slot
 }
 
-/** The slots that return to data, the most senior first. Volumes that are named after their slots go by their numbers. */
+/** The slots that have volume data, the most senior first. Volumes that are named after their slots are ordered by slot number. */
 export function slotsWithData(view: StoreView, service: Service): readonly number[] {
   const name = service.spec.Name ?? ''
   const claimsOf = (volume: Volume): readonly VolumeSlot[] =>
@@ -31,7 +31,7 @@ export function slotsWithData(view: StoreView, service: Service): readonly numbe
   return [...new Set([...(inherits ? [1] : []), ...slots])]
 }
 
-/** Whether the service has got an earlier name back, and has used other data since it last had that name. */
+/** Whether the service was renamed back to an earlier name, and has used other data since it last had that name. */
 function isSucceeded(view: StoreView, service: Service, own: readonly Volume[]): boolean {
   if (own.some(({ slots }) => slots.some(({ serviceId }) => serviceId === service.id))) return false
   const first = slotOf(service, 1)
@@ -41,7 +41,7 @@ function isSucceeded(view: StoreView, service: Service, own: readonly Volume[]):
   })
 }
 
-/** The only replica goes before those that were scaled away, even with younger data. Otherwise a scale to 0 and back would leave it. */
+/** A service's only replica ranks before removed slots, even with younger data. Otherwise scaling to 0 and back would abandon its data. */
 export function seniorityOfNew(view: StoreView, task: Task, since: string): string {
   const others = view
     .volumesOfService(task.serviceName)
@@ -51,8 +51,8 @@ export function seniorityOfNew(view: StoreView, task: Task, since: string): stri
 }
 
 /**
- * The volume of this name that a removed service has left to the slot: the first slot gets the data of the most senior one, and so on. Of
- * several removed services, the one that came last counts.
+ * The volume of this name that the slot inherits from a removed service: the first slot gets the data of the most senior slot, and so on.
+ * If there are several removed services, the most recent one counts.
  */
 export function leftTo(
   view: StoreView,
@@ -74,7 +74,7 @@ export function leftTo(
     if (own === undefined) continue
     const volume = view.volumesOfSlot(former, own).find(({ spec }) => spec.Name === name)
     const count = (of: string): number => volume?.slots.filter(({ service }) => service === of).length ?? 0
-    // No more replicas share a volume than did before.
+    // Do not let more replicas share a volume than shared it before.
     return count(serviceName) < count(former) ? volume : undefined
   }
   return undefined

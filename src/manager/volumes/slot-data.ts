@@ -1,4 +1,4 @@
-// Decides which data a new task must find under a name. The scheduler sends the task there, or lets it wait.
+// Decides which existing data a new task needs for a volume name. The scheduler sends the task there, or lets it wait.
 
 import type { DataMount } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
@@ -24,7 +24,7 @@ import {
 } from './volume-users.ts'
 
 export type SlotData =
-  /** The service does not return to this data. */
+  /** The service's tasks are not tied to this data. */
   | { readonly kind: 'any' }
   /** The slot has a claim on the volume. */
   | { readonly kind: 'own'; readonly volume: Volume }
@@ -36,7 +36,7 @@ export type SlotData =
     }
   /** Several nodes have data under the name, and nothing says which is meant. */
   | { readonly kind: 'ambiguous'; readonly volumes: readonly [Volume, ...Volume[]] }
-  /** The task starts with a new volume. `passedOver`: data that the task's constraints keep it from, or that a new replica does not get. */
+  /** The task starts with a new volume. `passedOver`: existing data that its constraints exclude, or that a new replica does not get. */
   | { readonly kind: 'none'; readonly preferredNodeId?: string | undefined; readonly passedOver?: Volume | undefined }
 
 export function slotData(view: StoreView, task: Task, mount: DataMount): SlotData {
@@ -48,13 +48,13 @@ export function slotData(view: StoreView, task: Task, mount: DataMount): SlotDat
 }
 
 /**
- * The volumes of other replicas that a slot may use while its own node cannot take it, as replicas with a cache expect. The slot keeps its
- * claim. A replica that came only after the node was lost has no data worth the name.
+ * The volumes of other replicas that a slot may use while its own node cannot take it, which suits replicas with a cache. The slot keeps
+ * its claim. A replica that was added after the node was lost does not count, because it has no real data.
  */
 export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Volume): readonly Volume[] {
   const { copies, hasOneWriter } = mountSettings(view, task.serviceId, mount, own)
   if (copies > 0 || hasOneWriter || own.move) return []
-  // An imported slot waits for a node that is yet to come. If it borrowed meanwhile, it would stay on the other replica's data.
+  // An imported slot waits for a node that has not joined yet. If it borrowed a volume meanwhile, it would stay on that data.
   if (own.slots.some((claim) => claim.serviceId === '' && isSlotOf(task, claim))) return []
   const downSince = view.get('node', own.nodeId)?.downSince
   const lends = ({ service, slot, since = '' }: VolumeSlot): boolean =>
@@ -80,7 +80,7 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     !isAbandoned(view, volume)
   const known = written.find(isOwn) ?? claimedByOthers(view, task, mount, namesakes, isFirst) ?? written[0]
   if (known) return found([known])
-  // After a restore, the slot's data may lie under the record of a volume that has left that node.
+  // After a restore, the slot's data may be recorded only as the `replacement` of a volume that has left that node.
   const hasWritten = (volume: Volume): boolean =>
     hasWriter(view, volume, task) || namesWriter(view, volume.replacement, task)
   if (!isFirst) return { kind: 'none', passedOver: namesakes.find(hasWritten) }
@@ -101,7 +101,7 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
 }
 
-/** @param isFirst only the first slot joins another service, so that replicas spread as ever */
+/** @param isFirst only the first slot shares another service's volume, so that the other replicas still spread over the nodes */
 function claimedByOthers(
   view: StoreView,
   task: Task,
@@ -137,8 +137,8 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
 }
 
 /**
- * Whether another replica has written the data, and is about to return to it. Or the data lies on another node than the slot's other
- * volumes, so that the task could never have both.
+ * Whether another replica has written the data and is about to reuse it. Also true if another replica has written it and it is on a
+ * different node than the slot's other volumes, so that the task could never have both.
  */
 function isOfOtherReplica(view: StoreView, task: Task, volume: Volume): boolean {
   const others = lineageOf(volume)?.writers.filter(({ slot }) => slot !== task.slot) ?? []
@@ -150,7 +150,7 @@ function isOfOtherReplica(view: StoreView, task: Task, volume: Volume): boolean 
   return others.some((writer) => isFar || returns(writer))
 }
 
-/** Whether the data's last writer has gone on with another volume, as after `volume rm --force` for a node that was down. */
+/** Whether the data's last writer has continued with another volume, as after `volume rm --force` for a node that was down. */
 function isAbandoned(view: StoreView, volume: Volume): boolean {
   const [last] = lineageOf(volume)?.writers ?? []
   return (
@@ -176,7 +176,7 @@ function isOf({ slots }: Volume, task: Task): boolean {
   return slots.some(({ service }) => service === task.serviceName)
 }
 
-/** Whether the data says that the task's slot has written to it, perhaps under an earlier name of its service. */
+/** Whether the data's lineage lists the task's slot as a writer, possibly under an earlier name of its service. */
 export function hasWriter(view: StoreView, volume: Volume, task: Task): boolean {
   return namesWriter(view, lineageOf(volume), task)
 }
@@ -187,7 +187,7 @@ function namesWriter(view: StoreView, lineage: Lineage | undefined, task: Task):
   )
 }
 
-/** The engine fills a reader's new volume from its image, and each task of a global service has its own. Neither is data of a slot. */
+/** Whether the volume has data of a slot. A reader's volume that the engine filled from the image has none, nor does a global task's. */
 function holdsData(view: StoreView, volume: Volume): boolean {
   if (volume.slots.length > 0 || volume.presence !== 'present') return true
   const mounting = tasksMounting(view, volume.nodeId, [volume.spec.Name])
@@ -198,7 +198,7 @@ function holdsData(view: StoreView, volume: Volume): boolean {
   return volume.sizeBytes !== 0 && !isOnlyRead && !mounting.some((task) => isOfGlobalService(view, task))
 }
 
-/** Where a reader has started before its writer. */
+/** The node of another service's task that mounts the same source, such as a reader that has started before its writer. */
 function nodeOfOtherUser(view: StoreView, task: Task, { source }: DataMount): string | undefined {
   const tasks = view
     .servicesMounting(source)

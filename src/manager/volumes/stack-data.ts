@@ -1,5 +1,5 @@
-// Decides what `stack rm --volumes` leaves. A volume keeps the label of the stack that has created it, also after a rename has given
-// its data to another stack.
+// Decides which volumes `stack rm --volumes` must keep. A volume keeps the label of the stack that created it, even after a rename has
+// given its data to another stack.
 
 import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -20,7 +20,7 @@ export function removalObstacle(view: StoreView, stack: string, nodeId: string, 
     return `it is being moved: wait, or end that with \`swarmctl volume move --stop ${volumeReference(view, moving)}\``
   if (isDown(view.get('node', nodeId)))
     return `its node is down: repeat this when the node is back; ${force} gives the volume up, and leaves its data there`
-  // Without the record, that data would count as the newest when its node returns.
+  // Without the record, that older data would count as the newest when its node returns.
   const old = view.volumeAt(nodeId, name)?.leftBehind.find((left) => isDown(view.get('node', left.nodeId)))
   return old
     ? `node ${nodeName(view, old.nodeId)} is down, and has older data of it: repeat this when that node is back or removed`
@@ -42,9 +42,9 @@ export function outsideUser(view: StoreView, stack: string, nodeId: string, volu
   const name = volume?.spec.Labels[KEPT_LABEL] ?? volumeName
   const mounting = view.servicesMounting(name).find(({ spec }) => spec.Labels?.[STACK_LABEL] !== stack)
   if (mounting) return mounting.spec.Name
-  // A job has no claim, and leaves the data to the stack.
+  // A job has no claim, so data that it has written still belongs to the stack.
   const claims = view.volumesNamed(name).flatMap(({ slots }) => slots)
-  // The name alone cannot tell `shop` with the service `v2_db` from `shop_v2` with `db`.
+  // Prefer the claim's stack: the name `shop_v2_db` could be `v2_db` in stack `shop`, or `db` in stack `shop_v2`.
   const isOutside = (claim: Pick<VolumeSlot, 'service' | 'stack'>): boolean =>
     claim.stack === undefined ? !claim.service.startsWith(`${stack}_`) : claim.stack !== stack
   const [last] = (volume?.lineage?.writers ?? []).flatMap(({ service }) =>

@@ -1,5 +1,4 @@
-// What a task shows if it starts on other data than the newest of its slot. The first words count most, because `service ps` shows only 30
-// characters.
+// The notice for a task that does not start on its slot's newest data. `service ps` shows only its first 30 characters.
 
 import type { DataMount } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'

@@ -1,5 +1,5 @@
-// Compares the copies that a node has with the records. A copy belongs to the record whose data it stems from, whatever the store remembers
-// of it. Pure.
+// Compares the copies that a node has with the records. A copy belongs to the record of the data that it was taken from, even if the store
+// says otherwise. Pure.
 
 import type { Volume } from '../../api/objects.ts'
 import type { FoundCopies } from '../../api/volumes/commands.ts'
@@ -62,7 +62,7 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
       volume.nodeId === nodeId && volume.presence !== 'missing'
         ? []
         : (owned.get(volume.id) ?? []).filter((copy) => isUsable(volume, nodeId, copy))
-    // A copy that was interrupted between two volumes of a group must not hide the last one that has them all.
+    // A copy that was interrupted partway through a group must not hide the last copy that has all of the group's volumes.
     const isWhole = ({ generation }: FoundCopy): boolean =>
       groupOf(view, volume).every(({ id }) => owned.get(id)?.some((copy) => copy.generation === generation))
     const best = own.find(isWhole) ?? own[0]
@@ -100,7 +100,7 @@ export function asListed(
   nodeId: string,
   copy: FoundCopy,
 ): VolumeCopy {
-  // An older swarmd does not say when it took a copy. It did so after the earlier ones that the record knows, on whichever node.
+  // An older swarmd does not report when it took a copy. Use the time of the latest earlier copy that the record lists, on any node.
   const earlier = copies.filter((one) => one.nodeId === nodeId || one.generation < copy.generation)
   const takenAt =
     copy.takenAt ||
@@ -117,7 +117,7 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
   const named = view.get('volume', copy.id) ?? view.volumesCopiedTo(nodeId).find((one) => listing(one, nodeId, copy))
   if (!lineage) return named
   const related = relatives(view, lineage)
-  // The record may know an earlier branch than the copy, until the volume's own node has reported.
+  // Until the volume's own node has reported, the record may have an earlier branch than the copy.
   const isSource = ([{ stamp }, own]: readonly [Volume, Lineage]): boolean =>
     own.branch === lineage.branch || (stamp === lineage.stamp && !replaces(own, lineage))
   const [source] = related.filter(isSource)
@@ -129,7 +129,7 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
   return owner?.[0] ?? (related.length === 0 && named && isUsable(named, nodeId, copy) ? named : undefined)
 }
 
-/** Whether a recovery has taken an older copy than this one. Without a lineage, only its time can say so. */
+/** Whether a recovery has used an older copy than this one. Without a lineage, only the times can show that. */
 function isPassedOver({ recovery }: Volume, { lineage, takenAt }: FoundCopy): boolean {
   return !lineage && recovery !== undefined && recovery.takenAt < takenAt && takenAt < recovery.at
 }

@@ -1,5 +1,5 @@
-// Compares the records of a node with what the node has, and returns the changes that repair the records. The node is right: a survey only
-// indexes, and line-step.ts decides what follows. Pure.
+// Compares the records of a node with what the node has, and returns the changes that repair the records. The node's report is
+// authoritative: a survey only records it, and line-step.ts decides on the consequences. Pure.
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
@@ -32,7 +32,7 @@ import {
 /** Smaller changes of size are not worth a write. */
 const SIZE_TOLERANCE = 0.01
 
-/** The node's tasks without a claim, or with one that lacks its time: from before an upgrade, or before a label said `stay`. */
+/** The node's tasks that lack a claim or its time, because they started before an upgrade or before a label was set to `stay`. */
 export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
   return view
     .tasksOfNode(nodeId)
@@ -106,7 +106,7 @@ class SurveyPass {
       if (Name.startsWith('/') || this.#isOfMove(Name, found.get(Name)) || this.#isNewer(versions)) continue
       const change = repaired(view, volume, found.get(Name), tasks)
       this.#add(volume, change)
-      // The data under the name gets its record in the next pass.
+      // The data that the node now has under this name gets its record in the next pass.
       this.isOutdated ||=
         change?.kind === 'update' && change.object.kind === 'volume' && change.object.nodeId !== this.#nodeId
     }
@@ -152,7 +152,7 @@ class SurveyPass {
       if (volume.move || (volume.copies.find((one) => one.nodeId === nodeId) === copy && !lineage)) continue
       if (this.#isUnsettled(volume.spec.Name, copy !== undefined)) continue
       const others = volume.copies.filter((one) => one.nodeId !== nodeId)
-      // The volume has moved on from here, in a history that a restore has ended.
+      // The volume has moved away from this node between the backup and the restore.
       const place = copy && volume.nodeId === nodeId && elsewhere(volume)
       this.#add(
         volume,
@@ -162,7 +162,7 @@ class SurveyPass {
     if (!hasLineages(view)) return []
     for (const copy of orphans) {
       if (this.#isUnsettled(nameOf(copy), true)) {
-        // The copy may be all that is left of a slot, so the node has not reported until it has a record.
+        // The copy may be the slot's only remaining data, so the node does not count as reported until the copy has a record.
         this.isOutdated ||= isUnheard(view, nodeId)
         continue
       }
@@ -172,7 +172,7 @@ class SurveyPass {
     return strays.filter(({ lineage }) => !this.#isUnsettled(lineage.name, true))
   }
 
-  /** Whether what the node has under the name belongs to the record of another node: a move installs it, or has left it behind. */
+  /** Whether the node's data of this name belongs to another node's record, because a move is installing it or has left it behind. */
   #isOfMove(name: string, found: FoundVolume | undefined): boolean {
     const nodeId = this.#nodeId
     return this.#view
@@ -184,7 +184,7 @@ class SurveyPass {
       )
   }
 
-  /** Whether the records of this name may not match the inventory, so that nothing follows from a difference. */
+  /** Whether the records of this name may have changed since the inventory, so that a difference between them means nothing. */
   #isUnsettled(name: string, needsCopy: boolean): boolean {
     const namesakes = this.#view.volumesNamed(name)
     if (namesakes.some(({ move }) => move)) return true
@@ -216,7 +216,7 @@ function repaired(
   const { presence, stamp, copies, leftBehind, move, nodeId } = volume
   const isSame = found !== undefined && isSameData(volume, found)
   if (!isSame) {
-    // A restored record may expect a volume that has come and gone.
+    // After a restore, a volume that a record still expects may have been created and removed since.
     const isExpected = presence === 'expected' && !isUnheard(view, nodeId)
     const mayHaveCopies = !isExpected && !tasks.some(mayRun) && settingsOf(view, [volume]).copies > 0
     const isUsed =
@@ -252,7 +252,7 @@ function repaired(
     : updated(volume, { ...next, ...NOT_REPLACED, lineage, spec: { ...volume.spec, Labels: found.labels } })
 }
 
-/** Whether another replica's data has taken the volume's place, in a history that a restore has ended. It needs a record of its own. */
+/** Whether another replica's data has replaced the volume between the backup and the restore. That data needs its own record. */
 function isOfOtherSlots(view: StoreView, volume: Volume, { lineage, isEmpty }: FoundVolume): boolean {
   const own = lineageOf(volume)
   if (historyOf(view) === '' || !own || !lineage || isEmpty || lineage.line === own.line || volume.slots.length === 0)
@@ -262,7 +262,7 @@ function isOfOtherSlots(view: StoreView, volume: Volume, { lineage, isEmpty }: F
   return lineage.writers.length > 0 && !lineage.writers.some(isClaimant)
 }
 
-/** The place of a volume that has left its node for an unknown one. */
+/** The record fields for a volume that has moved to an unknown node. */
 function elsewhere({ stamp, id }: Volume): Pick<VolumeRecord, 'nodeId' | 'awaits'> {
   return { nodeId: lostNode(stamp || id), awaits: 'copies' }
 }
@@ -271,7 +271,7 @@ function isSameState(one: Lineage | undefined, other: Lineage | undefined): bool
   return (['stamp', 'branch', 'state', 'writtenAt'] as const).every((field) => one?.[field] === other?.[field])
 }
 
-/** An empty volume is no data, such as what a move leaves while ended containers refer to it. Unless it has moved here, and has been used. */
+/** Whether the volume is an empty shell, as a move leaves while ended containers refer to it. One that moved here and was used is not. */
 function isShell({ isEmpty, lineage }: FoundVolume): boolean {
   return isEmpty && !(lineage && lineage.past.length > 0 && lineage.grants > 0)
 }
@@ -289,14 +289,14 @@ function isSameData(volume: Volume, found: FoundVolume): boolean {
   return stampsMatch(volume.stamp, found.stamp)
 }
 
-/** Whether the slot is gone while other replicas go on with volumes of the same name. Pruning such a volume is routine. */
+/** Whether the slot was removed while other replicas continue with volumes of the same name. Users routinely prune such a volume. */
 function isScaledAway(view: StoreView, { service, slot, mount }: VolumeUser): boolean {
   return !mount.isPerSlot && !isFilled(view, service.id, slot) && view.tasksOfService(service.id).some(isLive)
 }
 
 function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs, random }: ReconcileContext): Change {
   const { name, labels, stamp, storage, sizeBytes, lineage } = found
-  // The same data under a new node: its machine has left and joined again, or a backup was restored there.
+  // The same data on a new node: its machine has left and rejoined, or a backup was restored there.
   const lost = view
     .volumesNamed(name)
     .find(
@@ -324,7 +324,7 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
   })
 }
 
-/** A record makes the copy visible, so that a user can start from it or give it up. */
+/** Creates a record for a copy without one, so that a user can see it, and start from it or delete it. */
 function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: ReconcileContext): Volume {
   const { lineage } = copy
   const volume = newVolume(random.id(), {
@@ -340,7 +340,7 @@ function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: Reco
   return { ...volume, copies: [asListed(volume, nodeId, { ...copy, takenAt: copy.takenAt || formatTime(nowMs) })] }
 }
 
-/** Stands for the unknown node of a volume of which only copies were found. */
+/** A placeholder id for the unknown node of a volume of which only copies were found. */
 function lostNode(id: string): string {
   return `lost-${id.slice(0, 8)}`
 }

@@ -37,7 +37,7 @@ export interface VolumeLoopOptions {
 
 const EVERY_MS = 600_000
 const SIZE_AGE_MS = 3_600_000
-/** The events of one moment share a survey. */
+/** Events within this time share one survey. */
 const GATHER_MS = 200
 const RETRY_MS = 2_000
 const AT_ONCE = 8
@@ -72,7 +72,7 @@ export class Surveyor {
     await scope.close()
   }
 
-  /** Brings the node's records up to date. Returns undefined if the node is not ready, or takes no commands. */
+  /** Brings the node's records up to date. Returns undefined if the node is not ready, or does not support volume commands. */
   async survey(nodeId: string, maxSizeAgeMs: number, signal: AbortSignal): Promise<Inventory | undefined> {
     const { view, proposer, commands, clock, random } = this.#options
     for (const task of unboundTasks(view, nodeId)) {
@@ -93,7 +93,7 @@ export class Surveyor {
       nowMs: clock.wallMs(),
       random,
     })
-    // The changes of one name depend on each other.
+    // Changes for the same volume name depend on each other, so they go into one transaction.
     const units = groupBy(changes, (change) => nameIn(view, change)).values()
     const results = await Promise.allSettled(packChanges(units).map((part) => proposer.propose(part)))
     if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#again(nodeId)
@@ -187,7 +187,7 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
       .tasksOfService(next.id)
       .flatMap((task) => (task.nodeId && !hasEnded(task) && dataMounts(task).length > 0 ? [task.nodeId] : []))
   }
-  // Copies belong to whatever data they stem from.
+  // Survey the nodes with copies again, because those copies may now belong to another record.
   if (old?.kind === 'volume' && !old.move && (next?.kind !== 'volume' || isReplaced(old, next)))
     return [old.nodeId, ...old.copies.map(({ nodeId }) => nodeId)]
   if (next?.kind === 'volume' && !old && isImported(next)) return [next.nodeId]
@@ -195,7 +195,7 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
     if (old.move && !next.move) return [old.nodeId, old.move.toNodeId, ...next.copies.map(({ nodeId }) => nodeId)]
     if (next.leftBehind.length < old.leftBehind.length)
       return [next.nodeId, ...old.leftBehind.map(({ nodeId }) => nodeId)]
-    // A copy that was found again may have a later state than the volume, whose disk was set back.
+    // A rediscovered copy may have a later state than the volume, if the volume's disk was reset to an earlier state.
     const isFoundLater = next.lineage?.state !== old.lineage?.state && next.lineage?.stillAt === old.lineage?.stillAt
     if (isFoundLater && next.copies.length > 0) return [next.nodeId]
     if (next.problem && next.problem.at !== old.problem?.at) return [next.nodeId]

@@ -35,7 +35,7 @@ export function nodeObstacle(node: Node | undefined): string {
   return node.description.VolumeProblem ?? 'its swarmd is too old to copy volumes'
 }
 
-/** The names of the ready nodes to which the node's tunnels are broken. Volumes do not travel through them, but the tasks' traffic does. */
+/** The names of the ready nodes to which the node's tunnels are broken. Transfers do not use tunnels, but the tasks' traffic does. */
 export function cutPeers(view: StoreView, nodeId: string): readonly string[] {
   const ids = new Set(view.get('node', nodeId)?.dataPath?.brokenPaths?.map((path) => path.nodeId))
   return [...ids].flatMap((id) => (view.get('node', id)?.status.state === 'ready' ? nodeName(view, id) : [])).sort()
@@ -70,7 +70,7 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   if (!node || receiverObstacle(view, nodeId)) return receiverObstacle(view, nodeId)
   for (const volume of group) {
     const { id, spec, leftBehind } = volume
-    // A volume that is gone from the node would block a recovery there for good.
+    // Ignore a volume that is missing from the node, or it would block a recovery there forever.
     const isGone = (other: Volume): boolean =>
       hasData && other.nodeId === nodeId && other.presence === 'missing' && !other.move
     const isClosed = view
@@ -97,7 +97,7 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   return ''
 }
 
-/** Whether the node's own volume of that name has to stay. That of a replica that was scaled away makes room for a senior or a running one, and is kept. */
+/** Whether the node's own volume of that name must stay. That of a removed replica is set aside for a more senior or running one. */
 function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
   const there = view.volumeAt(nodeId, volume.spec.Name)
   if (!there) return false

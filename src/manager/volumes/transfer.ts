@@ -1,4 +1,4 @@
-// Copies a group of volumes to another node. The bytes travel on a link between the two nodes, or else the leader passes them on.
+// Copies a group of volumes to another node. The bytes travel on a link between the two nodes, or else the leader relays them.
 
 import type { Volume } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
@@ -43,7 +43,7 @@ export class Transfer {
     this.#options = options
   }
 
-  /** The lineage of a volume's copy, after `finish`. */
+  /** The lineage of a volume's copy, available after `finish`. */
   lineageOf(volumeId: string): Lineage | undefined {
     return this.#lineages.get(volumeId)
   }
@@ -135,7 +135,7 @@ export class Transfer {
         if (way.link === undefined) relay(sender.tunnel, receiver.tunnel)
         const received = receiver.expect('done', show)
         const sent = sender.expect('done').then(onSent, async (error: unknown) => {
-          // If one rsync fails, the other fails too, and the receiver's text has the cause.
+          // If one rsync fails, the other fails too, and the receiver's error has the cause.
           if (errorCode(error) === 'PROGRAM_FAILED') await received
           throw error
         })
@@ -147,7 +147,7 @@ export class Transfer {
 
 function relay(sender: Tunnel, receiver: Tunnel): void {
   sender.pipe(receiver).pipe(sender, { end: false })
-  // The sender's connection may break after its last note. The receiver would then wait for the end of the bytes for ever.
+  // The sender's connection may break after its last message. The receiver would then wait forever for the end of the data.
   sender.once('close', () => {
     if (!sender.readableEnded) receiver.destroy(sender.errored ?? undefined)
   })

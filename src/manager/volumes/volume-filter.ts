@@ -1,5 +1,5 @@
-// A task goes only to a node that has the data that it must find (volumes/slot-data.ts), and waits while that data is out of reach, in doubt,
-// or still being written by a task that stops. A slot without data goes anywhere.
+// A task goes only to a node that has the data that it needs (volumes/slot-data.ts). It waits while that data is unreachable, possibly
+// outdated, or still being written by a stopping task. A slot without data can go anywhere.
 
 import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
@@ -34,7 +34,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const closed = new Set(mounts.flatMap(({ name }) => closedFor(view, name)))
   const ties: Tie[] = []
   let [preferredNodeId, waitText]: (string | undefined)[] = []
-  // The orchestrator or the rebalancer has decided about a task that has a node.
+  // If the task already has a node, the orchestrator or the rebalancer has chosen it.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)
     waitText ??= openQuestion(view, task, mount, data)
@@ -44,7 +44,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     } else if (data.kind === 'own')
       ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
     else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
-    // A task that may go anywhere still looks for what its `pre_start` steps have written.
+    // A task that may run anywhere still prefers the node on which its `pre_start` steps have written.
     else if (releaseSteps(task.serviceLabels).length > 0)
       preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
   }
@@ -91,7 +91,7 @@ function closedFor(view: StoreView, name: string): readonly string[] {
   ]
 }
 
-/** A writer without a claim may have data that the restored store does not know of. */
+/** Why a writer without a claim must wait: a node that has not reported since the restore may have its data, or several nodes do. */
 function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, data: SlotData): string | undefined {
   if (!writes || data.kind === 'any' || data.kind === 'own') return undefined
   const isKnown = data.kind === 'found' && (data.volumes[0].slots.length > 0 || !hasLastingSlot(view, task))
@@ -100,7 +100,7 @@ function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, 
   return data.kind === 'ambiguous' ? ambiguityText(view, data.volumes) : undefined
 }
 
-/** A volume for one writer is closed to a further replica even while its own replica is away. */
+/** A single-writer volume is unavailable to other replicas, even while its own replica is not running. */
 function takenFrom(view: StoreView, task: Task, mount: DataMount): readonly string[] {
   const isOthers = (volume: Volume): boolean =>
     mountSettings(view, task.serviceId, mount, volume).hasOneWriter &&
@@ -131,15 +131,15 @@ function nodesFor(
 ): readonly string[] {
   const node = view.get('node', own.nodeId)
   const lasting = others.filter(({ dependsOnTasks }) => !dependsOnTasks)
-  // After an election, a node is unknown only for moments.
+  // After an election, a node is unknown only briefly, so do not borrow another volume for that.
   const isOpen = node && (node.status.state === 'unknown' || passes(lasting, nodeInfoOf(node, view)))
   const lenders = isOpen && own.presence !== 'missing' ? [] : usableNodes(view, lendersTo(view, task, mount, own))
   return lenders.length > 0 ? lenders : usableNodes(view, [own])
 }
 
 /**
- * Returns a function that finds a task beside which this one must not write. The worker holds the same rule for containers that the
- * managers have given up (worker/volumes/rival-writer.ts).
+ * Returns a function that finds a task on a node that must not write at the same time as this one. The worker enforces the same rule for
+ * containers that the managers no longer track (worker/volumes/rival-writer.ts).
  */
 function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[]): (nodeId: string) => Task | undefined {
   const written = mounts.filter((mount) => mount.writes && !mount.isBind)
@@ -150,7 +150,7 @@ function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[])
       const { hasOneWriter } = mountSettings(view, task.serviceId, mount, volume)
       const isRival = (other: Task): boolean => {
         const isOwnService = other.serviceId === task.serviceId
-        // The successor of a stopping task pulls its image meanwhile, and the orchestrator lets it start afterwards.
+        // The slot's own old task is no rival: the successor only pulls its image until the orchestrator lets it start.
         if (isOwnService && other.slot === task.slot && (task.desiredState === 'ready' || isLive(other))) return false
         if (hasOneWriter || other.soleWriterOf?.includes(mount.name)) return true
         const isStopping = !isLive(other) || !view.get('service', other.serviceId)

@@ -1,5 +1,5 @@
-// Keeps volumes copied and moves them. As a controller, it asks next-step.ts about each changed volume, and the loop proposes the writes.
-// Steps that need nodes take long, so they run as jobs beside the loop, one for each group of volumes. The keys are ids of volumes.
+// Copies and moves volumes. As a controller, it asks next-step.ts about each changed volume, and the loop proposes the writes. Steps that
+// need nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes.
 
 import { setMaxListeners } from 'node:events'
 import { dataMounts } from '../../api/data-mounts.ts'
@@ -17,11 +17,11 @@ import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
 import type { VolumeLoopOptions } from './surveyor.ts'
 import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
 
-/** All bytes may have to pass through the leader. The limit holds for copies and for moves separately, and not for a move whose tasks have stopped. */
+/** All bytes may have to pass through the leader. Copies and moves each have this limit; a move whose tasks have stopped is exempt. */
 const TRANSFERS_AT_ONCE = 4
 const RETRY_MS = 1_000
 const MAX_INTERRUPTIONS = 5
-/** A node without a session is soon back or down, and a changed record is read again. */
+/** Transient errors: a node without a session is soon back or down, and a changed record is read again. */
 const PASSING = new Set([
   'NODE_UNREACHABLE',
   'OUT_OF_SEQUENCE',
@@ -124,7 +124,7 @@ export class VolumeKeeper implements Controller {
     this.#related.delete(id)
     if (volume && relativesOf(view, volume).length > 0) this.#related.add(id)
     if (group?.[0].id !== id) {
-      // The first volume of a group stands for the group.
+      // A group is reconciled under the id of its first volume.
       if (group) this.#wake(group[0].id)
       else void this.#running.get(id)?.scope.close()
       if (group) this.#watched.add(id)

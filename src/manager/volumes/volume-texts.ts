@@ -11,13 +11,13 @@ export function nodeName(view: StoreView, nodeId: string): string {
   return view.get('node', nodeId)?.description.Hostname || nodeId
 }
 
-/** The node as commands take it. A machine that has joined again shares its name with its former node. */
+/** The name that selects the node in commands: its id if the host name is ambiguous, as after a machine has rejoined. */
 export function nodeReference(view: StoreView, nodeId: string): string {
   const name = nodeName(view, nodeId)
   return view.nodesNamed(name).some(({ id }) => id !== nodeId) ? nodeId : name
 }
 
-/** `n3/shop_data`, as commands take it. */
+/** The name that selects the volume in commands, such as `n3/shop_data`. */
 export function volumeReference(view: StoreView, { nodeId, spec }: Volume): string {
   return `${nodeReference(view, nodeId)}/${spec.Name}`
 }
@@ -27,13 +27,13 @@ export function lastUsedAt(view: StoreView, volume: Volume, isMounted: boolean, 
   return isMounted ? view.get('node', volume.nodeId)?.downSince || formatTime(nowMs) : volume.usedAt
 }
 
-/** Whole minutes at least, because a task's status is written again whenever its text changes. */
+/** No finer than minutes, because a task's status is written again whenever its text changes. */
 export function ago(time: string, nowMs: number): string {
   const ageMs = nowMs - parseTime(time)
   return ageMs >= 60_000 ? `${humanDuration(ageMs).toLowerCase()} ago` : 'less than a minute ago'
 }
 
-/** About a volume whose node is unknown, after "it" or "which". */
+/** Describes a volume whose node is unknown. The text follows "it" or "which". */
 export function withoutNodeText({ copies }: Volume): string {
   return copies.length > 0 ? 'exists only as a copy' : 'has left its node since the backup, and no node has reported it'
 }
@@ -43,13 +43,13 @@ export function toSecond(time: string): string {
   return `${time.slice(0, 19)}Z`
 }
 
-/** Empty if unknown. @param isUsed the text is for `volume use`, which takes what lies on the node */
+/** Empty if unknown. @param isUsed the text is for `volume use`, which chooses the data that is on the node now */
 export function writtenText(volume: Volume, isUsed = true): string {
   const writtenAt = (volume.isReplaced && isUsed ? volume.replacement : lineageOf(volume))?.writtenAt
   return writtenAt ? ` (last known write ${toSecond(writtenAt)})` : ''
 }
 
-/** The time whose writes the copy lacks, at most. */
+/** The maximum time span of writes that the copy lacks. */
 export function lostSeconds({ takenAt, lostAt }: VolumeRecovery): number {
   return Math.max(0, Math.ceil((parseTime(lostAt) - parseTime(takenAt)) / 1000))
 }

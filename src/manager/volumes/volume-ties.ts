@@ -1,4 +1,4 @@
-// The answers about volumes that the scheduler and the orchestrator get.
+// Implements the volume interfaces of the scheduler and the orchestrator.
 
 import type { VolumeTies } from '../orchestrator/service-ties.ts'
 import { bindVolumes, claimFoundData } from './binding.ts'

@@ -21,24 +21,24 @@ export interface VolumeUser {
 /** Volumes of one node that are copied and moved together, because a slot needs all its volumes, from the same moment. Never empty. */
 export type VolumeGroup = readonly [Volume, ...Volume[]]
 
-/** Deriving a lineage needs a hash, and the volumes of a name are compared in pairs. */
+/** A cache, because deriving a lineage needs a hash, and the volumes of a name are compared in pairs. */
 const derived = new WeakMap<Volume, Lineage>()
 
 export function hasVolumeRecords(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'volumes')
 }
 
-/** Named volumes have records whatever the labels say, so that `stay` holds from the moment it is set. */
+/** Named volumes are tracked whatever the labels say, so that the label `stay` takes effect as soon as it is set. */
 export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
   if (!slot.spec.ContainerSpec?.Mounts?.length || !hasVolumeRecords(view)) return []
   return dataMounts(slot).filter((mount) => !mount.isBind || stays(view, slot.serviceId, mount))
 }
 
-/** Whether the service's slots return to this mount's data. */
+/** Whether the service's slots are tied to this mount's data. */
 export function stays(view: StoreView, serviceId: string, mount: DataMount, volume?: Volume): boolean {
   const cluster = view.cluster()
   const service = view.get('service', serviceId)
-  // On an empty volume, a `pre_start` step would succeed without doing its work.
+  // A `pre_start` step is always tied to its data: on an empty volume, it would succeed without doing its work.
   if (service?.preStartOf && !mount.isBind) return true
   return (
     labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ??
@@ -47,8 +47,8 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
 }
 
 /**
- * Only replicated services have slots that last. A global task has its node already, and a job's slots end with it. The task of a
- * `pre_start` step has a slot above 0 only while it is seen `inItsSlot`.
+ * Only replicated services have slots that last. A global task already has its node, and a job's slots end with the job. The task of a
+ * `pre_start` step has a slot above 0 only in the form that `inItsSlot` returns.
  */
 export function hasLastingSlot(view: StoreView, task: Task): boolean {
   if (task.standsFor) return task.slot > 0
@@ -85,7 +85,7 @@ export function isFilled(view: StoreView, serviceId: string, slot: number): bool
   return view.tasksOfSlot(serviceId, slot).some(isLive)
 }
 
-/** Whether the claim's slot is filled, also by a service that was created again under its name. */
+/** Whether the claim's slot is filled, possibly by a new service with the same name. */
 export function isInService(view: StoreView, { service, slot }: Pick<VolumeSlot, 'service' | 'slot'>): boolean {
   return isFilled(view, view.byName('service', service)?.id ?? '', slot)
 }
@@ -122,7 +122,7 @@ function isLeft(view: StoreView, { slots, storage }: Volume): boolean {
   return storage === 'plain' && !slots.some(({ service }) => view.byName('service', service))
 }
 
-/** The group that the task's slot returns to on the task's node; undefined if there is none. */
+/** The group of volumes that the task's slot is tied to on the task's node; undefined if there is none. */
 export function groupOfTask(view: StoreView, task: Task): VolumeGroup | undefined {
   const own = view
     .volumesOfSlot(task.serviceName, task.slot)
@@ -161,7 +161,7 @@ export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
   return presence === 'missing' || isDown(view.get('node', nodeId))
 }
 
-/** A volume that an older swarmd has reported or moved has the lineage that its node will derive. undefined if it has no stamp. */
+/** For a volume that an older swarmd has reported or moved, derives the lineage as its node will. undefined if it has no stamp. */
 export function lineageOf(volume: Volume): Lineage | undefined {
   const { lineage, stamp, spec } = volume
   if (stamp === '' || lineage?.stamp === stamp) return stamp === '' ? undefined : lineage
@@ -191,7 +191,7 @@ export function closedNodes(volume: Volume): readonly string[] {
   ]
 }
 
-/** The copies that contain all volumes of the group from one moment, the newest first. After a restore, generations may have fallen. */
+/** The copies that have all volumes of the group from one moment, newest first by time, since a restore can reset generations. */
 export function wholeCopies(group: VolumeGroup): readonly VolumeCopy[] {
   const isWhole = ({ nodeId, generation }: VolumeCopy): boolean =>
     group.every(({ copies }) => copies.some((copy) => copy.nodeId === nodeId && copy.generation === generation))
@@ -205,7 +205,7 @@ export function storedAs(volume: Volume, copy: VolumeCopy | undefined): string {
   return copy?.storedAs ?? volume.id
 }
 
-/** The volumes that a recovery of this one takes from their copies. A lost volume goes alone if no copy has its partners from the same moment. */
+/** The volumes that are recovered together with this one. A lost volume is recovered alone if no copy has its whole group. */
 export function recoveryGroup(view: StoreView, volume: Volume): VolumeGroup {
   const group = groupOf(view, volume)
   return wholeCopies(group).length === 0 && isLost(view, volume) && !volume.move ? [volume] : group

@@ -67,7 +67,7 @@ export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Vol
   return `waiting for a choice: ${volumes.length} nodes have data under the name ${volumes[0].spec.Name}; ${choiceText(view, volumes)}`
 }
 
-/** The commands that let a slot go on although its volume is out of reach. */
+/** The commands that let a slot continue although its volume is unreachable. */
 export function remediesFor(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
   const reference = volumeReference(view, volume)
   const node = view.get('node', volume.nodeId)
@@ -101,7 +101,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     volume.presence === 'missing' && node
       ? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`
       : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
-  // Data that is still there may be whole, and a restore would replace it.
+  // Data that is still on the node may be intact, and a restore would replace it.
   if (!copy) return volume.isReplaced ? [...others, keep, giveUp] : [keep, ...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
@@ -118,7 +118,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
   ]
 }
 
-/** Data of the volume's line that is within reach: the newest kept volume, and what a failed move has left. */
+/** Reachable data of the volume's line: the newest kept volume, and what a failed move has left behind. */
 function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   const line = lineageOf(volume)?.line
   const kept = view
