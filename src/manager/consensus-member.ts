@@ -144,10 +144,10 @@ export class ConsensusMember {
       const target = leader ?? managers[attempt % Math.max(managers.length, 1)]
       leader = undefined
       try {
-        // The only manager has nobody to ask, and a leader with a new address cannot reach itself at the stored one.
+        // A leader handles the request itself: it may be the only manager, and cannot reach itself at an outdated stored address.
         if (what === 'refresh' && manager.isLeader)
           return await manager.refreshMember({ ...request, nodeId: manager.nodeId })
-        // An only manager that leads is a member already: just its note of the join is lost.
+        // If the only manager leads, it is already a member and has only lost its local record of the join.
         if (what === 'add' && !target && manager.isLeader)
           return await manager.addMember({ ...request, nodeId: manager.nodeId })
         if (target) {

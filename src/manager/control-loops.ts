@@ -29,9 +29,9 @@ import { VOLUME_TIES } from './volumes/volume-ties.ts'
 export interface ControlLoopOptions extends LoopOptions {
   /** default: a new allocator */
   readonly allocator?: Allocator
-  /** undefined where no nodes take commands about volumes */
+  /** undefined if there are no nodes to send volume commands to */
   readonly volumeKeeper?: Controller
-  /** While it returns true, the loops take only a twentieth of the time. */
+  /** While this returns true, the loops use only about 5% of the event loop's time. */
   readonly mustYield?: () => boolean
 }
 

@@ -48,8 +48,8 @@ const RETRY_MS = 3_000
  */
 const COMES_BACK_MS = 60_000
 /**
- * How long this manager keeps a leadership that has returned to it, before it hands the leadership over again. The time doubles with
- * each return. Other managers can only report full disks while the leader stays the same.
+ * How long this manager keeps a leadership that has returned to it, before it hands over again. The time doubles with each return. Other
+ * managers need a stable leader to report that their disks are full too.
  */
 const KEPT_MS = { least: 5_000, most: 60_000 } as const
 
@@ -172,7 +172,7 @@ export class DiskGuard {
 
 export function makesStoreGrow(view: Pick<StoreView, 'get'>, transaction: Transaction): boolean {
   return transaction.some((change) => {
-    // The audit log is bounded, and its record must not stop a removal.
+    // Audit records are exempt: the audit log has a size limit, and a removal must not fail because of its audit record.
     if (change.kind === 'create') return change.object.kind !== 'audit'
     if (change.kind !== 'update' || change.object.kind !== 'service') return false
     const before = view.get('service', change.object.id)

@@ -1,5 +1,5 @@
-// Counts the failures of each service's tasks, for metrics. Every manager applies the same entries, so all count alike, whoever leads and
-// whatever the history of tasks keeps. Like any counter of Prometheus, they begin at 0 with the process.
+// Counts the task failures of each service, for metrics. Every manager applies the same entries, so the counts do not depend on which
+// manager leads or on how many old tasks are kept. Like all Prometheus counters, they start at 0 with the process.
 
 import { isEndedByNode } from '../api/convergence/failure-series.ts'
 import type { Task } from '../api/objects.ts'
@@ -20,7 +20,7 @@ export class FailureCounts {
   readonly #sinceMs: number
   readonly #byServiceId = new Map<string, Failures>()
 
-  /** @param sinceMs wall time. A manager applies its log again when it starts, and an earlier process has counted those entries. */
+  /** @param sinceMs wall time before which changes are ignored: a manager replays its log at start, and must not count old entries */
   constructor(sinceMs: number) {
     this.#sinceMs = sinceMs
   }

@@ -49,9 +49,7 @@ export interface LeadershipOptions {
 export class Leadership {
   readonly #options: LeadershipOptions
   #scope: Scope | undefined
-  /**
-   * resolves when all earlier calls of `begin` and `end` have done their work, so that the next one can follow in order
-   */
+  /** Serializes `begin` and `end`: resolves when all earlier calls have finished. */
   #transitions: Promise<void> = Promise.resolve()
   #term: number | undefined
   #loops: readonly KeyedLoop[] = []
@@ -144,7 +142,7 @@ export class Leadership {
         if (error instanceof CodedError) return false
         throw error
       }
-      // A follower gets an index too, from the new leader.
+      // `readIndex` also succeeds on a follower, which asks the new leader. So check the term too.
       return this.#term === term
     }
     return send ? [new Notifier({ ...shared, send, problems, stillLeads })] : []

@@ -61,7 +61,7 @@ const CATCH_UP_POLL_MS = 20
  * memory.
  */
 const MAX_KEPT_ENTRIES = 1_000_000
-/** A large heap's garbage collection can take a second, and a needless election costs a handshake with every worker. */
+/** The election timeout grows with the cluster: garbage collection can take a second, and an election costs a handshake per worker. */
 const NODES_PER_ELECTION_TIMEOUT = 1_000
 /** A learner that is at most this many entries behind counts as caught up. */
 const CATCH_UP_ENTRIES = 100
@@ -108,7 +108,7 @@ export interface ManagerMetrics {
   readonly schedulingDelay: Histogram
   readonly sessionStarts: Readonly<Dispatcher['starts']>
   readonly standbys: number
-  /** by the ids of services; a service without failures has no entry */
+  /** by service id; a service without failures has no entry */
   readonly failures: ReadonlyMap<string, Failures>
   /** the leader's control loops; empty on other managers */
   readonly loops: readonly {
@@ -122,10 +122,7 @@ export interface ManagerMetrics {
   readonly addresses: readonly (AddressUse & { readonly networkId: string })[]
 }
 
-/**
- * Runs `change`. If its outcome is unknown, the error says that the caller may try again, because `change` is
- * idempotent.
- */
+/** Runs `change`, which must be idempotent. If its outcome is unknown, the error is marked as retryable. */
 async function repeatable(change: () => Promise<void>): Promise<void> {
   try {
     await change()
@@ -472,7 +469,7 @@ export class Manager {
       const manager = { raftId, address, featureLevel }
       await this.#recordMember(member, (current) => ({ ...current, manager }))
     } catch (error) {
-      // The level has risen while the member caught up.
+      // The cluster's feature level has risen while the member caught up.
       if (errorCode(error) === 'FEATURE_LEVEL') await this.#removeMember(raftId)
       throw error
     }

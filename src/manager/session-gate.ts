@@ -1,6 +1,6 @@
-// Decides on workers that look for the leader, before their TLS handshake costs either side much. A follower turns them away. During an
-// election they wait, so that they neither slow it down nor come back too early. The leader lets in a few in each turn of the event loop,
-// so that Raft and the open sessions get their turns too.
+// Admits or rejects connecting workers before the expensive TLS handshake. A follower rejects them. During an election they wait, so that
+// they neither slow the election down nor retry too early. The leader admits only a few in each turn of the event loop, which leaves time
+// for Raft and the open sessions.
 
 import type { Clock, Timer } from '../lib/time/clock.ts'
 
@@ -10,13 +10,13 @@ import type { Clock, Timer } from '../lib/time/clock.ts'
  */
 export type Standing = 'leads' | 'busy' | 'follows' | 'undecided'
 
-/** An election that takes longer may never end on this side of a partition, so workers try other managers. */
+/** Longest wait for an election. It may never end on this side of a partition, so workers then try other managers. */
 const ELECTION_MS = 1_000
 const LOOK_MS = 5
 const WORKERS_PER_TURN = { least: 8, most: 64 } as const
-/** Each admitted worker costs the leader about 3 ms. So workers get half of its time, however long its other work takes. */
+/** Admitting a worker costs the leader about 3 ms. One worker per 6 ms of the last turn gives workers half of the leader's time. */
 const TURN_MS_PER_WORKER = 6
-/** A worker that is connected already needs no handshake. */
+/** A call on a standby connection needs no handshake, so this many calls count as one admitted worker. */
 const CALLS_PER_WORKER = 8
 
 type Decided = (isAdmitted: boolean) => void
@@ -45,7 +45,7 @@ export class SessionGate {
     this.#decideAfter(0)
   }
 
-  /** Like `ask`, for the call on a standby connection. */
+  /** Like `ask`, but for permission to call a worker on its standby connection. */
   askToCall(decided: Decided): void {
     this.#calls.push(decided)
     this.#decideAfter(0)

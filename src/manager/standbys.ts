@@ -1,5 +1,5 @@
-// Idle connections that workers keep with each follower. The winner of an election calls its workers on them, and each then opens its
-// session there. So nobody has to look for the leader, and the leader need not make a handshake with all workers at once.
+// Idle connections that workers keep with each follower. A new leader sends a call on each connection, and the worker then opens its
+// session on it. So workers need not search for the leader, and the leader avoids a TLS handshake with all workers at once.
 
 import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
 import { isFenced } from '../api/object-facts.ts'
@@ -10,7 +10,7 @@ import type { StoreView } from './store/types.ts'
 
 export interface StandbysOptions {
   readonly view: Pick<StoreView, 'tasksOfNode'>
-  /** Calls take their turns with the workers that dial. */
+  /** Limits the rate of calls, together with that of workers that open a new connection. */
   readonly gate: Gate
   /** Takes over the connection, whose first message has arrived. */
   readonly acceptSession: (connection: Connection, first: Uint8Array) => void
@@ -20,7 +20,7 @@ export class Standbys {
   readonly #options: StandbysOptions
   /** by node */
   readonly #connections = new Map<string, Connection>()
-  /** A second call might arrive within the session that the first one has caused. */
+  /** Each connection is called only once: a second call could arrive after the worker has opened its session on it. */
   readonly #called = new WeakSet<Connection>()
 
   constructor(options: StandbysOptions) {
@@ -46,7 +46,7 @@ export class Standbys {
     if (isLeader) this.#call(connection)
   }
 
-  /** Call this when this manager becomes the leader. Nodes come first whose tasks would stop without a leader. */
+  /** Call this when this manager becomes the leader. Nodes with fenced tasks, which stop without a leader, are called first. */
   callAll(): void {
     const { view } = this.#options
     const others: Connection[] = []
@@ -71,7 +71,7 @@ export class Standbys {
       try {
         connection.send(encode([DISPATCHER_PROTOCOL_VERSION, STANDBY_CALL]))
       } catch (error) {
-        // The connection is closing, and its worker will dial.
+        // The connection is closing. The worker will open a new one.
         if (!(error instanceof CodedError)) throw error
       }
     })
