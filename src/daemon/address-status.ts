@@ -3,7 +3,7 @@
 import { isIP } from 'node:net'
 import { deviceWith, type HostAddress } from '../overlay/kernel/host-survey.ts'
 
-/** Where the machine had an address when the node first saw it. */
+/** The network device that had the address when the node first saw the address. */
 export interface AddressPlace {
   readonly device: string
   /** The device's other addresses at that time. */
@@ -12,7 +12,7 @@ export interface AddressPlace {
 
 export type AddressStatus =
   | { readonly kind: 'here'; readonly place: AddressPlace }
-  /** The machine has never had it: it belongs to a NAT. */
+  /** This machine has never had the address, so it belongs to a NAT. */
   | { readonly kind: 'elsewhere' }
   | { readonly kind: 'replaced'; readonly by: string }
   | { readonly kind: 'gone'; readonly device: string }

@@ -18,7 +18,7 @@ import { readJson } from './json-file.ts'
 export type MemberAddresses = Pick<Membership, 'listenAddress' | 'advertiseAddress' | 'dataPathAddress'>
 
 export interface AddressNews {
-  /** The node's addresses from now on; undefined: they stay. */
+  /** The node's new addresses; undefined if they have not changed. */
   readonly next: MemberAddresses | undefined
   readonly problems: readonly DataPlaneProblem[]
 }
@@ -50,7 +50,7 @@ export class AddressWatch {
     const { clock } = this.#options
     let seen: string | undefined
     while (!signal.aborted) {
-      // This list costs no process, but it lacks the links without a carrier. So it only shows when to look.
+      // This list needs no child process, but it omits links without a carrier. So it only serves to trigger `look`.
       const now = machineAddresses()
         .flatMap(({ address, isLocal }) => (isLocal ? [] : [address]))
         .join()
@@ -98,7 +98,7 @@ export class AddressWatch {
     return (value?.format === FORMAT && value.places) || {}
   }
 
-  /** Never throws: a node works without the file, and only cannot follow. */
+  /** Never throws: without the file the node still works, but may not be able to find the replacement of a lost address. */
   async #write(places: Places): Promise<void> {
     try {
       await writeFileDurably(this.#path, withChecksum(`${JSON.stringify({ format: FORMAT, places })}\n`), 0o600)

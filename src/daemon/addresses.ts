@@ -135,7 +135,7 @@ function onlyAddress(addresses: readonly InterfaceAddress[], family: IpFamily): 
 /**
  * Chooses a node's addresses from the flags of `docker swarm init` or `join`.
  * @param asked the flags; '' means that a flag is not given
- * @param managers `host:port` of the managers to join. Tunnels need one family on all nodes, so theirs is preferred.
+ * @param managers `host:port` of the managers to join. Tunnels need the same IP family on all nodes, so theirs is preferred.
  * @throws {CodedError} INVALID_ADDRESS with Docker's text
  */
 export function chooseAddresses(

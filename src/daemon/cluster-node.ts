@@ -67,7 +67,7 @@ export interface ClusterNodeOptions extends Machine {
   readonly identityFile: IdentityFile
   readonly membership: Membership
   readonly membershipFile: MembershipFile
-  /** Called when the machine has got other addresses. The node must then be replaced by one that has them. */
+  /** Called when the machine's addresses have changed. The caller must then replace this node by one with the new addresses. */
   readonly onAddresses: (next: MemberAddresses) => void
 }
 
@@ -90,9 +90,7 @@ export class ClusterNode {
   readonly #logs: LogKeeper
   readonly #builtImages: BuiltImageSweep
   #keptImages: readonly string[] | undefined
-  /** Sends requests to managers with this node's certificate. */
   readonly client: PeerClient
-  /** Sends requests to external CAs with this node's certificate. */
   readonly externalSigner: ExternalSigner
   /** attachments of plain containers (`docker run --network`) to cluster networks */
   readonly attachments: ContainerAttachments
@@ -104,7 +102,7 @@ export class ClusterNode {
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
-  /** the last write of the managers to the membership file */
+  /** the latest write of the list of managers to the membership file */
   #noted: Promise<void> | undefined
   readonly #checked = new AbortController()
   #onRegistered: () => void = () => {}
@@ -358,7 +356,7 @@ export class ClusterNode {
     return this.#managerRole.beginAnew(given, from)
   }
 
-  /** If the manager's state is damaged, keeps its readable part for `beginAnew`. Call this after `run` has ended. */
+  /** If the manager's state is damaged, saves its readable part for `beginAnew`. Call this after `run` has ended. */
   salvage(): Promise<void> {
     return this.#managerRole.salvage()
   }
@@ -409,7 +407,7 @@ export class ClusterNode {
     }
   }
 
-  /** A manager looks like a worker until it knows that it is no clone. Resolves then, or after a short time. */
+  /** Resolves when the clone check has ended, or after CLONE_CHECK_MS. Until that check ends, a manager looks like a worker. */
   untilChecked(): Promise<void> {
     return sleep(this.#options.clock, CLONE_CHECK_MS, this.#checked.signal)
   }
@@ -423,7 +421,7 @@ export class ClusterNode {
     return this.#agent.records()
   }
 
-  /** Call this before the signal of `run` aborts, if swarmd stops: its machine may be shutting down. */
+  /** Call this when swarmd stops, before the signal of `run` aborts, because the machine may be shutting down. */
   depart(): Promise<void> {
     return this.#agent.depart()
   }

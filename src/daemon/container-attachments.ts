@@ -29,7 +29,7 @@ export interface ContainerAttachmentsOptions {
     ): Promise<ReadonlyMap<string, AttachedContainer>>
     watchDepartures(listener: () => void, signal: AbortSignal): Promise<void>
   }
-  /** absent where no engine can prune networks */
+  /** recreates a container's pruned networks; absent if no engine can prune networks */
   readonly keeper?: { prepare(containerId: string): Promise<void> }
   readonly log: Log
 }
@@ -40,7 +40,7 @@ export class ContainerAttachments implements AttachmentAccess {
   readonly #pending = new Set<string>()
   /** by id of the attachment: the name that an older leader has refused */
   readonly #refused = new Map<string, string>()
-  /** by id of the attachment: whether the leader has it as stopped, if that is certain */
+  /** by attachment id: whether the leader has recorded the container as stopped; no entry if that is unknown */
   readonly #told = new Map<string, boolean>()
   /** ids of containers that the engine is about to start */
   readonly #starting = new Set<string>()
@@ -86,7 +86,7 @@ export class ContainerAttachments implements AttachmentAccess {
   }
 
   async prepareStart(containerId: string): Promise<void> {
-    // The program may look up its own names at once.
+    // The container's program may look up its own DNS names as soon as it starts.
     this.#starting.add(containerId)
     void this.tidy()
     await this.#options.keeper?.prepare(containerId)
@@ -96,7 +96,7 @@ export class ContainerAttachments implements AttachmentAccess {
   async inUse(): Promise<ReadonlySet<string>> {
     const attachments = this.#options.agent.attachments()
     const used = await this.#containersOf(attachments)
-    // a request may have failed
+    // an earlier request to update the attachment may have failed
     const isStale = (attachment: Task) => {
       const container = used.get(attachment.id)
       return container && this.#isStale(attachment, container)
@@ -110,7 +110,7 @@ export class ContainerAttachments implements AttachmentAccess {
     return this.#options.executor.watchDepartures(() => void this.tidy(), signal)
   }
 
-  /** Call this in each new session: containers may have changed while no manager answered, and an older leader notes no stop. */
+  /** Call this in each new session: containers may have changed while no manager answered, and an older leader does not record stops. */
   tellAgain(): void {
     this.#told.clear()
     void this.tidy()
@@ -140,7 +140,7 @@ export class ContainerAttachments implements AttachmentAccess {
       // after an error, the agent tries again later
       const used = await this.#containersOf(attachments).catch(() => undefined)
       for (const attachment of used ? attachments : []) {
-        // Before its own container exists, a stopped one with the same address would pass for it.
+        // Skips attachments whose container is being created: a stopped container with the same address would be mistaken for it.
         if (pending.has(attachment.id) || this.#pending.has(attachment.id)) continue
         const container = used?.get(attachment.id)
         if (!container) await this.detach(attachment.id)
@@ -176,7 +176,7 @@ function shortIdOf({ id }: AttachedContainer): string {
   return id.slice(0, SHORT_ID_LENGTH)
 }
 
-/** The request that gives an attachment the name, the short id and the state of its container. */
+/** The request that updates an attachment with the name, the short id and the state of its container. */
 function renaming({ id, attachments }: Task, container: AttachedContainer): AttachmentRequest {
   const given = attachments[0]!
   return {

@@ -48,7 +48,7 @@ export interface ControlPortOptions {
   readonly credentials: TlsCredentials
   /** Checks in the store whether a node with a verified certificate has this access. Returns undefined if it has. */
   readonly authorize: (identity: PeerIdentity, access: Access) => Refusal | undefined
-  /** decides on workers that want only the leader; undefined: all are admitted */
+  /** decides whether to accept a worker that wants to connect only to the leader; undefined: all are accepted */
   readonly gate?: Gate
   readonly clock: Clock
   readonly log: Log
@@ -61,7 +61,6 @@ const CLOSE_FORBIDDEN = 4003
 /** All workers connect at once after an election. The kernel lowers this to `net.core.somaxconn`. */
 const BACKLOG = 65_535
 
-/** Error texts for the system's error codes. */
 const bindFailures: Readonly<Record<string, string>> = {
   EADDRINUSE:
     'bind: address already in use: another process has this port; choose another address or port to listen on',
@@ -91,7 +90,7 @@ export class ControlPort {
   readonly #acceptor: WsAcceptor
   readonly #connections = new Map<string, { readonly access: Access; readonly handler: ConnectionHandler }>()
   readonly #requests = new Map<string, Route>()
-  /** from the moment of their arrival, because `close` must also end those that have not finished their handshake */
+  /** tracked from the moment they connect, because `close` must also end sockets that have not finished their handshake */
   readonly #sockets = new Set<Socket>()
   readonly #live = new Map<string, Live>()
   readonly #clients = new WeakMap<TLSSocket, Client>()
@@ -183,7 +182,6 @@ export class ControlPort {
     }
   }
 
-  /** Stops listening and drops every connection. */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#server.server.close(() => resolve()))
     for (const socket of this.#sockets) socket.destroy()
@@ -214,7 +212,6 @@ export class ControlPort {
     if (live.connections.size === 0 && live.sockets.size === 0) this.#live.delete(nodeId)
   }
 
-  /** Identifies the client and checks its access. */
   #admit(
     socket: TLSSocket,
     access: Access | 'anyone',

@@ -1,5 +1,5 @@
-// Protects what a machine in no cluster still has of an earlier one, because its identity or membership file is lost. A Raft log
-// there may be the cluster's only copy, so `swarm init`, `join` and a restore never delete it.
+// Protects the files of an earlier membership on a machine that is in no cluster because its identity or membership file is lost. A Raft
+// log among them may be the cluster's only copy, so `swarm init`, `join` and a restore never delete it.
 
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
@@ -22,9 +22,9 @@ export interface EarlierStateOptions {
 }
 
 export interface SetAside {
-  /** For a new node that has failed: deletes what it has added to the directory, and puts the earlier files back. */
+  /** Call this if the new node has failed: deletes the files that it added to the directory, and puts the earlier files back. */
   readonly putBack: () => Promise<void>
-  /** For a new node that runs: deletes the earlier files, unless a Raft log is among them. */
+  /** Call this once the new node runs: deletes the earlier files, unless a Raft log is among them. */
   readonly retire: () => Promise<void>
 }
 
@@ -48,12 +48,12 @@ export class EarlierState {
     )
   }
 
-  /** Moves the files that a new node would overwrite or delete into a folder of the directory, where a crash leaves them too. */
+  /** Moves the files that a new node would overwrite or delete into a subfolder, so that they survive a crash. */
   async setAside(): Promise<SetAside> {
     const { directory, raftLog, raftKey, nodeFiles, clock, log } = this.#options
     const hasRaftLog = await this.#hasRaftLog()
     const before = await namesIn(directory)
-    // The node's files go first and return last, so that no node starts without its log after a crash.
+    // The node's files are moved first and restored last, so that after a crash no node starts without its log.
     const moved = [...nodeFiles.flatMap(withCopy), ...levelPaths(raftLog), ...withCopy(raftKey)]
       .map((path) => basename(path))
       .filter((name) => before.includes(name))

@@ -31,16 +31,12 @@ export class EngineSwarmWatch {
     this.#options = options
   }
 
-  /**
-   * Takes an answer to `GET /info` that somebody else has asked for. It saves a question, for which the engine would start
-   * several programs.
-   */
+  /** Reuses an answer to `GET /info` that other code has fetched. That saves a request, for which the engine starts several programs. */
   observe(info: unknown): void {
     this.#observedMs = this.#options.clock.nowMs()
     this.#report(enginesSwarmProblem(this.#options.engine, asObject(info)) ?? '')
   }
 
-  /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { engine, isMember, clock } = this.#options
     let event = new AbortController()
@@ -75,7 +71,7 @@ async function listen(engine: Engine, onEvent: () => void, signal: AbortSignal):
   try {
     for await (const _ of await engine.docker(signal, 'newest').getEvents({ filters: EVENTS })) onEvent()
   } catch {
-    // The engine does not run, or refuses: the next round tries again.
+    // The engine is not running or has refused. The caller's loop tries again.
   }
 }
 

@@ -1,8 +1,8 @@
-// V8 would let a manager's heap grow to four times its live data before it collects the garbage. A small heap may still grow by much of its
-// size, because each collection costs time. A large one grows by a fixed amount, because there the memory counts.
+// Limits heap growth. By default, V8 lets a manager's heap grow to four times its live data before it collects garbage. Here a small heap
+// may still grow by a large share, because each collection costs time. A large heap grows by a fixed amount, to save memory.
 //
-// V8 also collects the whole heap for each 64 MiB of new buffers, and then works on that for milliseconds in the allocation of each further
-// buffer. With a large heap, a snapshot stopped the leader for six seconds in this way. So there, buffers count as part of the heap.
+// V8 also starts a full collection for every 64 MiB of new buffers, and then spends milliseconds on it in each further buffer allocation.
+// With a large heap, that can stall the leader for seconds during a snapshot. So with a large heap, buffers count as part of the heap.
 
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
@@ -15,7 +15,7 @@ const collections = new PerformanceObserver((list) => {
   if (list.getEntries().some(isOfWholeHeap)) setGrowth()
 })
 
-/** Sets the growth now, and again after each collection of the whole heap. May be called again. */
+/** Sets the growth limit now, and again after each full garbage collection. Safe to call more than once. */
 export function limitHeapGrowth(): void {
   setGrowth()
   collections.observe({ entryTypes: ['gc'] })

@@ -17,7 +17,7 @@ export async function readJson(path: string): Promise<unknown> {
   }
 }
 
-/** The file is not damaged, so it must stay as it is. */
+/** The error for a file that a newer version has written. The file is not damaged, so it must not be changed. */
 export function ofNewerVersion(code: string, path: string): CodedError {
   const message = `${path} has a format that this version of swarmd does not know`
   return new CodedError(code, message, { details: { isNewer: true } })

@@ -262,7 +262,7 @@ export class LocalManager {
     return this.#member.leave(signal)
   }
 
-  /** `--force-new-cluster` gives the only manager a new id. With the one before, it would wait for a leader for good. */
+  /** Detects a stale membership file: `--force-new-cluster` changes the Raft id, and with the old id no leader is ever elected. */
   async #requireOwnLog(): Promise<void> {
     const { directory, membership, managers } = this.#options
     const { raft, nodeId } = this.manager

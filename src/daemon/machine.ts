@@ -1,4 +1,4 @@
-// What a cluster node uses of the machine that it runs on. All of this continues to exist when the node leaves the cluster.
+// The parts of the machine that a cluster node uses. They continue to exist when the node leaves the cluster.
 
 import type { Duplex } from 'node:stream'
 import type { NodeDescription } from '../api/spec.ts'
@@ -24,7 +24,7 @@ export interface Machine {
   readonly describe: (engine: NodeDescription) => NodeDescription
   /** Called with the engine's answer to `GET /info`, which the node reads regularly. */
   readonly onEngineInfo?: (info: unknown) => void
-  /** Whether anybody can ask for metrics. Otherwise the node does not count the requests of its proxy. */
+  /** Whether metrics are served. If not, the node does not count the requests of its proxy. */
   readonly servesMetrics?: boolean
   /** Serves the API requests that other managers forward to this manager. */
   readonly forwarded: RequestHandler

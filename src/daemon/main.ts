@@ -68,7 +68,6 @@ async function groupId(name: string): Promise<number | undefined> {
   return line && Number.isInteger(id) ? id : undefined
 }
 
-/** Adds the labels and generic resources from swarmd's flags to the engine's description of this machine. */
 function describer(options: DaemonOptions): (engine: NodeDescription) => NodeDescription {
   const guarded = options.tls.kind === 'cluster' ? options.hosts.findLast(({ kind }) => kind === 'tcp') : undefined
   return (engine) => ({
@@ -88,7 +87,6 @@ async function listen(server: ApiServer, address: ListenAddress, group: number |
   log.info({ address: where }, 'serving the API')
 }
 
-/** Logs a warning for an address on which clients need no certificate. */
 function warnOfOpenAddress(address: ListenAddress, tls: ApiTls, log: Log): void {
   if (address.kind === 'unix') return
   const where = { address: `tcp://${address.host}:${address.port}` }

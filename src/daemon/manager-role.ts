@@ -45,7 +45,7 @@ export interface ManagerRoleOptions extends Machine {
 
 const MANAGER_RETRY_MS = 1000
 const DISK_RETRY_MS = 1000
-/** In one run of swarmd. Each repair leaves a copy of the state on the disk. */
+/** The limit for one run of swarmd, because each repair leaves a copy of the state on the disk. */
 const MAX_REPAIRS = 3
 
 export class ManagerRole {
@@ -85,7 +85,7 @@ export class ManagerRole {
     return this.#local?.keysAreSettled === true
   }
 
-  /** What autolock does not protect, because it was set aside. */
+  /** Folders with keys that were set aside, and that autolock therefore has not encrypted. */
   foldersWithClearKeys(): readonly string[] {
     return this.#files.foldersWithClearKeys()
   }
@@ -100,7 +100,6 @@ export class ManagerRole {
     return this.#local?.renewOwn(csr)
   }
 
-  /** The role in the node's certificate. */
   get role(): 'manager' | 'worker' {
     return certificateOf(this.#options.identity.value).identity.role
   }
@@ -119,7 +118,7 @@ export class ManagerRole {
     return this.#prepare((local) => local.beginAnew(given, from))
   }
 
-  /** If the state is damaged, keeps its readable part for `beginAnew`: see `RaftFiles.salvage`. Call this after `run` has ended. */
+  /** If the state is damaged, saves its readable part for `beginAnew`: see `RaftFiles.salvage`. Call this after `run` has ended. */
   async salvage(): Promise<void> {
     if (this.#damage) await this.#files.salvage(this.#membership.raftId)
   }
@@ -128,7 +127,7 @@ export class ManagerRole {
     while (!signal.aborted) {
       if (this.role === 'manager') await this.#runManager(signal).catch((error: unknown) => this.#repair(error, signal))
       else {
-        // This process has seen no demotion. The certificate may be an older file, and the log the cluster's only one.
+        // This process saw no demotion, so the log is kept: the certificate file may be outdated, and the log the cluster's only copy.
         if (await this.#files.hasLog()) await this.#setAside(signal)
         if (signal.aborted) return
         await this.#erase(signal)
@@ -202,13 +201,13 @@ export class ManagerRole {
       await scope.close()
     }
     if (signal.aborted) return
-    // The log goes first, because a log without a member's id counts as damage.
+    // The log is deleted before the Raft id, because a log without a Raft id counts as damaged.
     await this.#erase(signal)
     await this.#save({ ...this.#membership, raftId: '', joined: false }, signal)
     if (signal.aborted) return
     if (this.role === 'manager') {
-      // The certificate still says `manager`. Either the one with the new role has not arrived yet, or this node was
-      // promoted again in the meantime.
+      // The certificate still says `manager`. Either the certificate with the new role has not arrived yet, or this node was promoted again
+      // in the meantime.
       requestRenewal()
       await sleep(clock, MANAGER_RETRY_MS, signal)
     }
@@ -224,7 +223,7 @@ export class ManagerRole {
     if (await this.#files.recoverKey(error)) return
     const { onChange, log } = this.#options
     const reason = errorMessage(error)
-    // A new cluster would apply the same log again, and stop at the same entry.
+    // A diverged state cannot be salvaged: a new cluster would apply the same log again, and stop at the same entry.
     this.#damage = { reason, canSalvage: code !== 'STATE_DIVERGED' && (await this.#files.canSalvage()) }
     log.error({ code, reason: this.damage }, 'the Raft state of this manager is damaged')
     onChange()
@@ -256,7 +255,7 @@ export class ManagerRole {
     }
   }
 
-  /** The member's id goes with its log, because the votes and acknowledgements of that id are in it. */
+  /** Sets the log aside and drops the Raft id too, because the log holds the votes and acknowledgements of that id. */
   async #setAside(signal: AbortSignal): Promise<void> {
     await this.#options.disk.dropReserve()
     await this.writeWithRetry(() => this.#files.setAside(), signal)

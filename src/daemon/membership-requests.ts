@@ -1,4 +1,4 @@
-// The three ways in which a machine enters a cluster.
+// The requests with which a machine creates, restores or joins a cluster.
 
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { SwarmSpec } from '../api/spec.ts'

@@ -32,7 +32,7 @@ const LOG_BYTES_MAX = 16 * 1024 * 1024
 
 const UNIT = 'swarmd-net.service'
 const UNIT_FOLDERS = ['/etc', '/run', '/usr/local/lib', '/usr/lib', '/lib'].map((root) => `${root}/systemd/system`)
-/** Where the unit listens. A swarmd with another `--exec-root` is a second node on the machine, with a swarmd-net of its own. */
+/** The run directory of the systemd unit. A swarmd with another `--exec-root` is a second node on the machine, with its own swarmd-net. */
 const UNIT_RUN_DIRECTORY = '/run/swarmd/net'
 /** The exit status of systemctl if the start would cancel another job: a stop of the unit, or the machine's shutdown. */
 const JOB_CONFLICT = 4

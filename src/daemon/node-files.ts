@@ -1,5 +1,5 @@
-// The files without which this machine is no node: its identity, its membership, and on a manager the keys of the Raft records. At swarmd's
-// start, each is repaired from its copy. If that fails, no node runs, so nothing touches containers, volumes or the Raft log.
+// The files that a node needs to start: its identity, its membership, and on a manager the keys of the Raft records. At startup, each is
+// repaired from its copy. If that fails, no node runs, so nothing touches containers, volumes or the Raft log.
 
 import { existsSync } from 'node:fs'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
@@ -50,7 +50,7 @@ export async function openNodeFiles(files: NodeFiles, clock: Clock, log: Log): P
     return { kind: 'damaged', message: `${errorMessage(error)}. ${ADVICE}` }
   })
   if (!(await repairMirrored(recordKeyFile, clock, log)) && node.kind !== 'damaged') {
-    // The manager then finds that it cannot read its Raft log, and other managers can replace that.
+    // Without the keys, the manager finds its Raft log unreadable, and can then get the state from the other managers.
     const folder = await setAside(withCopy(recordKeyFile.path), clock.wallMs())
     if (folder) log.error({ path: recordKeyFile.path, folder }, 'set aside the damaged keys of the Raft log')
   }

@@ -34,7 +34,7 @@ export class NodeRunner {
   readonly #options: NodeRunnerOptions
   #running: Running | undefined
   #failure: string | undefined
-  /** ends the reports of a clone */
+  /** stops the loop in which a clone tells the managers that it still runs */
   #reports = new AbortController()
 
   constructor(options: NodeRunnerOptions) {

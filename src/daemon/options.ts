@@ -12,7 +12,6 @@ import type { EngineAddress } from './engine/engine.ts'
 import { type ApiTls, apiTls } from './tls-flags.ts'
 
 export interface DaemonOptions {
-  /** addresses of the API */
   readonly hosts: readonly ListenAddress[]
   /** whether and how the TCP addresses in `hosts` use TLS */
   readonly tls: ApiTls

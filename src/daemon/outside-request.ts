@@ -1,5 +1,5 @@
 // HTTP requests to servers outside the cluster: the receivers of notifications, and ACME servers. Those with https go through the proxy in
-// HTTPS_PROXY, by the rules of Go's programs, so that the Docker Engine's settings fit.
+// HTTPS_PROXY, by Go's rules, so that the Docker Engine's proxy settings work here too.
 
 import { type IncomingMessage, type OutgoingHttpHeaders, request as plainRequest, STATUS_CODES } from 'node:http'
 import { request as tlsRequest } from 'node:https'
@@ -22,7 +22,7 @@ export interface OutsideRequest {
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** Node.js gives up each address of a host but the last after 250 ms, which is less than the way to another continent may take. */
+/** By default, Node.js tries each address of a host except the last for only 250 ms, which can be too short for another continent. */
 const CONNECTION = { agent: false, autoSelectFamilyAttemptTimeout: 2_500 } as const
 const NEVER_PROXIED: readonly string[] = ['localhost', '127.0.0.0/8', '::1']
 
@@ -58,7 +58,7 @@ export function proxyFor(url: URL, environment: Environment): URL | undefined {
   throw new CodedError('PROXY_FAILED', 'HTTPS_PROXY is not an address such as http://proxy.example.com:3128')
 }
 
-/** A name covers its subdomains too; with a leading dot, it covers only them. */
+/** Whether an entry of NO_PROXY matches the URL. A name matches its subdomains too; with a leading dot, it matches only them. */
 function covers(exception: string, url: URL): boolean {
   const [, bracketed, plain, port] = /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/.exec(exception) ?? []
   if (port !== undefined && port !== portOf(url)) return false
@@ -74,7 +74,7 @@ function tunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
   const path = `${url.hostname}:${portOf(url)}`
   const login = Buffer.from(decodePercent(`${proxy.username}:${proxy.password}`)).toString('base64')
   const headers = { host: path, ...(proxy.username && { 'proxy-authorization': `Basic ${login}` }) }
-  // Node.js would take the name in the Host header for that of the proxy.
+  // Otherwise Node.js would use the name in the Host header as the proxy's TLS server name.
   const servername = isIP(hostOf(proxy)) ? '' : proxy.hostname
   return new Promise((resolve, reject) => {
     const fail = (what: string): void => reject(new CodedError('PROXY_FAILED', `the proxy in HTTPS_PROXY ${what}`))

@@ -1,5 +1,5 @@
-// On the leader: copies an image between the engines of two nodes. The leader decides and checks through a tunnel to each. The archive
-// travels on a link between the nodes, or else through these tunnels.
+// On the leader: copies an image between the engines of two nodes. The leader inspects both engines through tunnels. The archive is sent
+// over a direct link between the nodes, or else through these tunnels.
 
 import { parseBuiltImage, variantNames } from '../api/images/built-image.ts'
 import type { Node } from '../api/objects.ts'
@@ -17,7 +17,7 @@ import { nodeEngine } from './api/engine/node-engine.ts'
 import type { Engine } from './engine/engine.ts'
 import { asText } from './engine/engine-json.ts'
 
-/** A node whose engine hangs must not hold back the nodes after it. */
+/** Time limit for inspecting a node's engine, so that an engine that hangs does not delay the remaining nodes. */
 const LOOK_MS = 20_000
 const COPY_MS = 3_600_000
 
@@ -71,7 +71,7 @@ async function imageOfContainer(engine: Engine, containerId: string): Promise<re
   return found ? [asText(found.Image)] : []
 }
 
-/** Leaves the reading and sending to the nodes, and falls back on `relayed`. */
+/** A source for which the nodes read and send the image themselves. If they cannot, `relayed` sends it through the leader. */
 function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
   const { commands, nodeIds, signal } = route
   const name = savedName(relayed.image, relayed.name)

@@ -1,4 +1,4 @@
-// A manager's Raft log and its key on disk, while no manager runs on them: deletes them, sets them aside, or saves what is readable.
+// Works on a manager's Raft log and its key while no manager has them open: deletes them, sets them aside, or saves what is readable.
 
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
@@ -54,7 +54,7 @@ export class RaftFiles {
   }
 
   /**
-   * Call this before a manager starts, because it would make a new key or take a new id.
+   * Call this before a manager starts, because the manager would replace a missing key or Raft id with a new one.
    * @throws {CodedError} RAFT_STATE_LOST if there is a log without its key or its member's id
    */
   async requireUsable(raftId: string): Promise<void> {
@@ -64,7 +64,7 @@ export class RaftFiles {
   }
 
   /**
-   * Takes back a key that the log needs, if it was set aside. That happens when somebody puts an old key file without a checksum in place.
+   * Restores a key that the log needs, if it was set aside. That happens when somebody puts an old key file without a checksum in place.
    * @param error why the manager has stopped
    * @returns whether the manager should start again
    */
@@ -106,9 +106,9 @@ export class RaftFiles {
   }
 
   /**
-   * Sets a damaged log aside, and puts its readable part in its place. Only a new cluster can start from that part: for the member
-   * `raftId`, it stays damaged.
-   * @throws {CodedError} FAILED_PRECONDITION if no snapshot is whole; nothing is changed then
+   * Sets a damaged log aside, and puts its readable part in its place. Only a new cluster can start from that part; the member `raftId`
+   * still finds it damaged.
+   * @throws {CodedError} FAILED_PRECONDITION if no snapshot is intact; nothing is changed then
    */
   async salvage(raftId: string): Promise<void> {
     const { clock, log } = this.#options
@@ -139,7 +139,7 @@ export class RaftFiles {
 
   async #whyNoKey(): Promise<string> {
     const [newest] = await findSetAside(withCopy(this.#key.path))
-    // Only a key that has left alone was damaged; one beside a log is the copy that belongs to it.
+    // A key that was set aside alone was damaged. A key that was set aside with a log is only the copy for that log.
     const wasDamaged = newest !== undefined && !existsSync(raftDirectory(dirname(newest)))
     return wasDamaged ? `is not usable: a damaged one was set aside in ${dirname(newest)}` : 'is missing'
   }

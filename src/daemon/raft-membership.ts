@@ -47,7 +47,7 @@ export function serveMembers(port: ControlPort, manager: Manager): () => void {
           if (message.url === `${PREFIX}add`) await manager.addMember(member)
           else if (message.url === `${PREFIX}leave`) await manager.releaseMember(member)
           else {
-            // A manager with damaged state takes the answer as proof of a majority without it.
+            // Confirms the quorum first, because a manager with damaged state takes the answer as proof that the others have a majority.
             await manager.raft.readIndex()
             await manager.refreshMember(member)
           }

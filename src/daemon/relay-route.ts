@@ -1,5 +1,5 @@
-// `/relay/NODE` on the control port: connects a node to another manager that it cannot reach itself. This manager passes on bytes only.
-// The two ends make their own TLS handshake, so it can neither read them nor speak for the node.
+// `/relay/NODE` on the control port: connects a node to another manager that it cannot reach itself. This manager passes on bytes only. The
+// two ends make their own TLS handshake, so this manager can neither read the traffic nor impersonate the node.
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -42,7 +42,6 @@ export function serveRelays(port: ControlPort, addressOf: (nodeId: string) => st
   })
 }
 
-/** Resolves when the connection has ended. */
 async function relay(socket: Duplex, head: Buffer, address: string, clock: Clock): Promise<void> {
   socket.on('error', () => {}) // the node may leave before the other manager has answered
   let onward: Socket

@@ -1,4 +1,4 @@
-// `swarmd resume ENGINE FILE` is not for users: the guard of a copy's pause runs it (worker/volumes/pause-guard.ts).
+// `swarmd resume ENGINE FILE` is internal: worker/volumes/pause-guard.ts runs it to resume containers that were paused for a volume copy.
 
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -8,7 +8,7 @@ import { EngineClient } from '../worker/docker/engine-client.ts'
 import { resumeListed } from '../worker/volumes/pause-guard.ts'
 import { VolumeContainers } from '../worker/volumes/volume-containers.ts'
 
-/** After this time without an engine, the next start of swarmd does the rest. */
+/** If the engine does not answer for this long, the command gives up. swarmd then resumes the containers at its next start. */
 const GIVE_UP_MS = 3_600_000
 
 export async function resumeCommand([engine = '', pausedFile = '']: readonly string[], log: Log): Promise<void> {

@@ -14,17 +14,17 @@ import type { ControlPort } from './control-port.ts'
 const PATH = '/retirement'
 /** long enough for an election */
 const ANSWER_MS = 5_000
-/** a kilobyte for each of the most volumes that a node can have, and as much for copies */
+/** 1 KiB for each volume at the maximum number of volumes on a node, and the same again for copies */
 const MAX_ANSWER_BYTES = 40 * 1024 * 1024
 
 export interface RetirementSource {
   /** Resolves when the store has every acknowledged write. */
   currentView(): Promise<StoreView>
-  /** undefined on a follower: only the leader knows how far a move is */
+  /** undefined on a follower: only the leader knows the progress of a move */
   transfers(): { transferOf(volumeId: string): TransferJson | undefined } | undefined
 }
 
-/** A node learns only what holds itself. */
+/** A node gets only its own holds, not those of other nodes. */
 export function serveRetirement(port: ControlPort, source: RetirementSource, clock: Clock): void {
   const answer = (view: StoreView, nodeId: string) => {
     const transfers = source.transfers()
@@ -48,7 +48,7 @@ export function serveRetirement(port: ControlPort, source: RetirementSource, clo
 }
 
 /**
- * Asks all managers at once, because one that is switched off costs the whole time limit.
+ * Asks all managers at once, because a manager that is switched off would use up the whole time limit.
  * @param whose with `leader`, only the answer that has the progress of moves counts
  * @throws {CodedError} NO_MANAGER (retryable) if none has answered; the message says why
  */

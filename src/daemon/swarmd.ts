@@ -160,8 +160,8 @@ export class Swarmd {
   }
 
   /**
-   * Stops the node without leaving the cluster: its containers keep running. The process must end afterwards, because a request
-   * that a hanging engine never answers is left behind. The next start continues from there, as after a crash.
+   * Stops the node without leaving the cluster: its containers keep running. The process must end afterwards, because a request that a
+   * hanging engine never answers stays open. The next start continues from there, as after a crash.
    */
   async close(): Promise<void> {
     const { clock, log } = this.#options
@@ -269,7 +269,7 @@ export class Swarmd {
     if (!running.manager && !running.damage) throw notManager()
     if (!before) throw missingFile(this.#membershipFile.path)
     const addresses = this.#addressesAgain(request, before)
-    // A manager that could not start again from its disk must not become the only one.
+    // A manager that could not restart from its files must not become the only manager.
     if (!(await this.#identityFile.read())) throw missingFile(this.#identityFile.path)
     await this.#runner.stop()
     const { identity, nodeId } = running
@@ -327,7 +327,7 @@ export class Swarmd {
     return node
   }
 
-  /** The machine may have got other addresses while swarmd was stopped, and a manager cannot listen on one that is gone. */
+  /** The machine's addresses may have changed while swarmd was stopped, and a manager cannot listen on an address that is gone. */
   async #withPresentAddresses(membership: Membership): Promise<Membership> {
     const news = await new AddressWatch({ ...this.#options, directory: this.#directory, membership }).look()
     return news?.next ? this.#moved(membership, news.next) : membership
@@ -353,7 +353,7 @@ export class Swarmd {
   }
 
   /**
-   * Writes this machine's new identity and membership to disk and starts the node. After a failure, the disk has what it had before.
+   * Writes this machine's new identity and membership to disk and starts the node. After a failure, the earlier files are restored.
    * @param how `first` is the first state of a new cluster; `role` is that of a machine that joins one
    */
   async #begin(
@@ -411,7 +411,7 @@ export class Swarmd {
 
   /**
    * Removes the task containers of a node whose files are damaged. Under a new id, this machine would never stop them, and they would write
-   * to the volumes beside their successors. The stored tasks know the node's id, even if the identity is lost.
+   * to the same volumes as their replacements. The stored tasks know the node's id, even if the identity is lost.
    */
   async #removeFormerContainers(newNodeId?: string): Promise<void> {
     const storage = new LevelWorkerStorage(join(this.#directory, 'worker'), this.#options)

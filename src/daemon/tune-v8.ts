@@ -1,19 +1,19 @@
 // V8 compiles a function to machine code only after hundreds of runs, and most clusters take days for that many writes. So a manager has it
-// compile sooner, and with less inlining, which makes each compilation cheaper. Workers repeat too little work to gain by it.
+// compile sooner, and with less inlining, which makes each compilation cheaper. Workers repeat too little work to benefit.
 
 import { setFlagsFromString } from 'node:v8'
 import { limitHeapGrowth } from './heap-growth.ts'
 
-/** Only numbers that V8 compares anew each time, so that they may change while it runs. */
+/** Only numeric thresholds that V8 reads again at each use, so that it is safe to change them at run time. */
 const FLAGS = [
   '--invocation-count-for-maglev=100',
   '--minimum-invocations-after-ic-update=30',
   '--max-maglev-inlined-bytecode-size=0',
 ] as const
-/** That of Node.js 24. Other versions name their flags otherwise, and print an error for one that they do not know. */
+/** The V8 version of Node.js 24. Other versions have other flag names, and print an error for an unknown flag. */
 const MEASURED_V8 = '13.6.'
 
-/** May be called again. V8 refuses its caches of code after the first call, so modules that are loaded later take longer. */
+/** Safe to call more than once. After the first call, V8 rejects its code caches, so modules that are loaded later load more slowly. */
 export function tuneV8ForManager(): void {
   if (!process.versions.v8.startsWith(MEASURED_V8)) return
   limitHeapGrowth()

@@ -64,7 +64,7 @@ export class AcmeTransport {
     const signal = AbortSignal.any([this.#options.signal, late.signal])
     const headers = { 'content-type': 'application/jose+json', 'user-agent': `swarmd/${VERSION}` }
     try {
-      // The directory names the other addresses.
+      // The URL may come from the server's directory, so its scheme is checked for each request.
       if (new URL(url).protocol !== 'https:') throw new Error('ACME needs https')
       const response = await outsideRequest({ url, method, headers, body: JSON.stringify(body), ca, signal })
       const { body: text, ...head } = await readAnswer(response, MAX_BYTES)

@@ -35,7 +35,7 @@ interface Ordering {
   readonly client: Client
   readonly request: OrderRequest
   readonly signal: AbortSignal
-  /** waits before the next look at the order */
+  /** waits before the order is polled again */
   readonly pause: () => Promise<void>
 }
 
@@ -105,7 +105,7 @@ function unlessLimited(error: unknown): undefined {
   if (error instanceof CodedError && error.details.retryAfterMs) throw error
 }
 
-/** The library throws plain errors for refusals, and the transport coded ones for all else. */
+/** The library throws plain errors if the server refuses a request. The transport throws CodedErrors for all other failures. */
 function unlessRefused(error: unknown): undefined {
   if (error instanceof CodedError) throw error
 }

@@ -29,7 +29,7 @@ export async function renewalInfo(
   return { startMs, endMs, retryAfterMs: transport.retryAfterMs }
 }
 
-/** The name of a certificate at its server (§4.1); undefined if the certificate does not name its issuer's key. */
+/** The certificate's identifier for the ACME server (§4.1); undefined if the certificate does not name its issuer's key. */
 export function certificateId(certPem: string): string | undefined {
   const { authorityKeyId, serial } = readCertificate(certPem)
   return authorityKeyId && `${authorityKeyId.toString('base64url')}.${serial.toString('base64url')}`

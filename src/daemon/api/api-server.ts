@@ -63,11 +63,10 @@ export interface ApiServerOptions {
   readonly supportBundle?: () => Promise<Buffer>
   /** the file for this node's audit log; undefined: none is written */
   readonly auditFile?: string
-  /** where the execs with an open stream are noted for the next swarmd; undefined: nowhere */
+  /** the folder that records which execs have an open stream, so that swarmd knows them after a restart; undefined: none */
   readonly execFolder?: string
   /** default: where the engine looks for plugins */
   readonly pluginPlaces?: PluginPlaces
-  /** swarmd's version, for /version */
   readonly version: string
 }
 
@@ -151,7 +150,7 @@ export class ApiServer {
     this.clusterChanged()
   }
 
-  /** Every request that has a name. All others are for admins. */
+  /** All rows of the request table. Only admins may send a request that has no row. */
   get requests(): readonly RequestName[] {
     return this.#table.rows
   }
@@ -255,7 +254,7 @@ export class ApiServer {
       const incoming = incomingRequestOf(origin, request, (name) => request.headers[name]?.toString())
       for (const name of AUTHORIZER_HEADERS) delete request.headers[name]
       const { path, minor } = incoming.target
-      // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
+      // Clients choose their API version from the answer to a ping, so only a ping needs the engine's current limits, not cached ones.
       const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
       this.#setHeaders(response, newestMinor)
       await this.#authorizer.enter(incoming, async (authorized) => {
@@ -269,7 +268,7 @@ export class ApiServer {
     }
   }
 
-  /** Hands a request to whoever answers it. Only an admin's reaches the cluster's view, or an engine as it is. */
+  /** Passes a request to its handler. Only an admin's request reaches the cluster-wide view, or reaches an engine unchanged. */
   async #direct(
     authorized: AuthorizedRequest,
     request: IncomingMessage,

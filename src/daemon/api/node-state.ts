@@ -1,4 +1,4 @@
-// This node's place in a cluster, and Docker's errors for a node that is not a manager.
+// This node's state in a cluster, and Docker's errors for a node that is not a manager.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -60,7 +60,7 @@ export function requireManager(state: ClusterState): ManagerState {
   }
 }
 
-/** Whether the machine has no working membership that would forbid it to start, restore or join a cluster. */
+/** Whether the machine may create, restore or join a cluster: it is in no cluster, or its state is damaged. */
 export function isFree(state: ClusterState): boolean {
   return state.kind === 'inactive' || (state.kind === 'error' && state.isDamaged === true)
 }

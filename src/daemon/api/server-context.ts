@@ -13,7 +13,7 @@ import type { ManagerState } from './node-state.ts'
 
 /** `Access`: the parts of the daemon that a group of routes uses */
 export interface ServerContext<Access = unknown> {
-  /** The node's state is not here: a handler gets it from its call, cut to the caller's rights. */
+  /** The node's state is not here: a handler gets it from its call, limited to the caller's rights. */
   readonly cluster: Access & Pick<StateAccess, 'readIndex'>
   readonly engine: Engine
   readonly parts: NetworkParts
@@ -21,7 +21,6 @@ export interface ServerContext<Access = unknown> {
   readonly events: EventHub
   readonly clock: Clock
   readonly random: Random
-  /** swarmd's version */
   readonly version: string
   /**
    * Returns the address (`tcp://host:port`) at which clients with certificates from the cluster's CA reach this machine; undefined if this

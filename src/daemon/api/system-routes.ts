@@ -144,7 +144,7 @@ function nodeInfo(state: ClusterState): JsonObject {
 
 const MAX_PRESSURE_WARNINGS = 10
 
-/** Names this node's disk pressure and, on a manager, that of the other nodes. */
+/** Returns warnings about this node's disk pressure and, on a manager, about that of the other nodes. */
 function pressureWarnings(state: ClusterState, own: readonly DiskPressure[]): readonly string[] {
   if (state.kind !== 'worker' && state.kind !== 'manager') return []
   const warning = (who: string, disks: readonly DiskPressure[] = []): readonly string[] =>

@@ -49,7 +49,7 @@ interface BackupFile {
 export class ScheduledBackups {
   readonly #options: ScheduledBackupsOptions
   #lastMs: number | undefined
-  /** the names of the last backups of this process, in their true order */
+  /** names of this process's last backups, in the order in which they were written, whatever their timestamps say */
   #written: readonly string[] = []
   #failures = 0
   #problem = ''
@@ -175,8 +175,8 @@ export class ScheduledBackups {
 }
 
 /**
- * The backups to remove. Those of this process are the newest, whatever their times say. The age of one from the future is unknown, so it
- * takes no other's place, and stays until this process has written `keep` newer ones.
+ * Returns the backups to remove. Those written by this process count as the newest, whatever their timestamps say. A backup with a future
+ * timestamp has an unknown age: it does not count toward `keep`, and stays until this process has written `keep` newer ones.
  * @param files oldest first
  */
 function surplus(

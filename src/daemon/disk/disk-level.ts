@@ -1,5 +1,4 @@
-// Decides when a disk counts as full. A full disk counts as full until clearly more space is free than the limit, so
-// that its state does not change back and forth.
+// Decides when a disk counts as full. A disk stays full until its free space is well above the limit, so that the state does not flap.
 
 import type { DiskPressure } from '../../api/disk-pressure.ts'
 import type { DiskJson } from '../../api/observe/usage.ts'
@@ -107,7 +106,7 @@ export function measuringPauseMs(
   return Math.max(PAUSE_MS.least, Math.min(PAUSE_MS.most, Math.min(...spare) / FAST_WRITER_BYTES_PER_MS))
 }
 
-/** Each file system once, by its first folder. */
+/** Lists each file system once, under the path of its first folder. */
 export function disksOf(spaces: readonly DiskSpace[]): readonly DiskJson[] {
   return spaces
     .filter(({ device }, at) => spaces.findIndex((other) => other.device === device) === at)

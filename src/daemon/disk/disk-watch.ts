@@ -70,7 +70,6 @@ export class DiskWatch {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { pressureLimit, reserve, clock, log } = this.#options
     while (!signal.aborted) {

@@ -51,7 +51,6 @@ export class ReserveFile {
     }
   }
 
-  /** Deletes the file, if it exists. */
   async release(): Promise<void> {
     await rm(this.path, { force: true })
   }

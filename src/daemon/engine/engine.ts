@@ -1,5 +1,5 @@
-// The API server's connection to a Docker Engine, in API versions that it supports. swarmd's own questions go through dockerode (`docker`).
-// The other methods are for a client's request, whose status, headers and bytes pass through.
+// The API server's connection to a Docker Engine, in API versions that it supports. swarmd's own requests go through dockerode (`docker`).
+// The other methods forward a client's request and keep its status, headers and bytes.
 
 import { once } from 'node:events'
 import {
@@ -33,7 +33,6 @@ export interface EngineLimits {
   readonly builderVersion: string
 }
 
-/** The engine's whole response. */
 export type EngineAnswer = HttpAnswer
 
 const UNKNOWN_ENGINE: EngineLimits = {
@@ -69,9 +68,9 @@ export class Engine {
   }
 
   /**
-   * Its methods throw the CodedErrors ENGINE_ERROR and ENGINE_UNREACHABLE (NODE_UNREACHABLE for another node).
+   * The client's methods throw the CodedErrors ENGINE_ERROR and ENGINE_UNREACHABLE (NODE_UNREACHABLE for another node).
    * @param signal ends its requests; without it, an engine that hangs blocks the caller for ever
-   * @param minor the API version; `newest` spares the question which versions the engine supports
+   * @param minor the API version; `newest` avoids asking the engine which versions it supports
    */
   docker(signal?: AbortSignal, minor: number | 'newest' = OWN_MINOR): Docker {
     const send = async ({ method, path, headers, body }: EngineRequest): Promise<IncomingMessage> => {
@@ -82,7 +81,7 @@ export class Engine {
   }
 
   request(options: RequestOptions): ClientRequest {
-    // If the connection breaks during the response, the request reports that too, and its caller may listen only to the response by then.
+    // A connection that breaks during the response also emits an error on the request, where the caller may no longer listen.
     return this.#open(options).on('error', () => {})
   }
 
@@ -186,7 +185,7 @@ export class Engine {
     return known?.value ?? UNKNOWN_ENGINE
   }
 
-  /** As `limits`, but it waits only if no values are known. Newer ones are read in the background. */
+  /** Like `limits`, but waits only if no values are cached. Newer values are read in the background. */
   async knownLimits(): Promise<EngineLimits> {
     const fresh = this.limits()
     return this.#limits?.value ?? fresh
@@ -220,7 +219,7 @@ export class Engine {
     return `/v1.${taken}${path}`
   }
 
-  /** As `versionedPath`, for a client's URL. One without a version gets the engine's newest. */
+  /** Like `versionedPath`, for a client's URL. A URL without a version gets the engine's newest version. */
   async versionedUrl(url: string): Promise<string> {
     const { minor = Number.POSITIVE_INFINITY, path, search } = parseTarget(url)
     return `${await this.versionedPath(minor, path)}${search}`

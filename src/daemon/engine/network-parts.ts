@@ -81,7 +81,6 @@ export class NetworkParts {
     )
   }
 
-  /** Lists this node's parts of all cluster networks. */
   async list(): Promise<readonly NetworkPart[]> {
     return (await this.#read()) ?? []
   }

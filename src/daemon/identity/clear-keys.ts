@@ -1,4 +1,4 @@
-// Autolock seals the keys that are in use. Those that were set aside earlier stay as they are, so `status` names their folders.
+// Finds folders with unencrypted keys, so that `status` can name them. Autolock encrypts only the keys in use, not those set aside earlier.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -13,7 +13,7 @@ const HEADER = 'x-swarmd-time'
 const EVERY_MS = 4_000
 const TIMEOUT_MS = 3_000
 
-/** A dialer that reports this node's time to a manager when a connection fails for the dates of a certificate. */
+/** A dialer that reports this node's time to a manager when a connection fails because of a certificate's validity dates. */
 export function reportingClock(dialer: Dialer, credentials: () => TlsCredentials, clock: Clock): Dialer {
   /** by address */
   const reportedMs = new Map<string, number>()
@@ -37,7 +37,7 @@ export function reportingClock(dialer: Dialer, credentials: () => TlsCredentials
   }
 }
 
-/** The cluster's root must have signed the node's certificate, as for a renewal; only its dates do not count. */
+/** The cluster's root must have signed the node's certificate, as for a renewal; only its validity dates are ignored. */
 export function serveClockReports(port: ControlPort, heard: (nodeId: string, wallMs: number) => void): void {
   port.onRequest(PATH, 'anyone', {
     request: (message, response, client) => {

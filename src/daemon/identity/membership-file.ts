@@ -82,7 +82,7 @@ export class MembershipFile implements MirroredFile {
     return this.#mutex.run(() => this.#write(membership))
   }
 
-  /** A node that loses the worker's storage must still find a manager, although those of its join may all be gone. */
+  /** Stores the current managers. If the worker's storage is lost, the node needs them: the managers that it joined may all be gone. */
   noteManagers(managers: readonly ManagerAddress[]): Promise<void> {
     return this.#mutex.run(async () => {
       const stored = await this.read()

@@ -1,5 +1,5 @@
-// A small file that nothing else can replace, such as a key, has a copy beside it. Each write gives both a checksum and the next serial
-// number. So if one of them is missing, damaged or older, swarmd's start repairs it from the other, and readers need not know the copy.
+// Keeps a copy beside each small, irreplaceable file, such as a key. Each write gives both files a checksum and the next serial number. If
+// one is missing, damaged or older, swarmd repairs it from the other at startup, so readers need not know about the copy.
 
 import { readFile, rm } from 'node:fs/promises'
 import { checked, withChecksum } from '../../lib/encoding/checksum.ts'
@@ -11,15 +11,15 @@ import type { Clock } from '../../lib/time/clock.ts'
 
 export interface MirroredFile {
   readonly path: string
-  /** Checks a text without a checksum, which an older version or a person has written. */
+  /** Validates a text that has no checksum because an older version or a person wrote it. */
   isValid(text: string): boolean
 }
 
 interface Version {
   readonly path: string
-  /** undefined: missing */
+  /** undefined if the file is missing */
   readonly text: string | undefined
-  /** undefined: no right checksum */
+  /** undefined if the checksum is missing or wrong */
   readonly serial: number | undefined
 }
 
@@ -34,7 +34,7 @@ export async function writeMirrored(path: string, text: string, clock: Clock): P
 
 /** @param last the highest serial number so far; 0: none */
 async function writeAfter(last: number, path: string, text: string, clock: Clock): Promise<void> {
-  // A new file must win over one of an earlier membership.
+  // A new file starts with the current time as its serial number, so that it wins over a file of an earlier membership.
   const stored = withChecksum(text, last > 0 ? last + 1 : Math.floor(clock.wallMs()))
   for (const each of withCopy(path)) await writeFileDurably(each, stored, 0o600)
 }
@@ -44,7 +44,7 @@ export async function removeMirrored(path: string): Promise<void> {
 }
 
 /**
- * Call this before the file is read or written. Only if the file itself needs repair, a full disk is an error.
+ * Call this before the file is read or written. A full disk is an error only if the file itself, not its copy, needs repair.
  * @returns false, and changes nothing, if neither the file nor its copy is usable
  */
 export async function repairMirrored(file: MirroredFile, clock: Clock, log: Log): Promise<boolean> {
@@ -55,11 +55,11 @@ export async function repairMirrored(file: MirroredFile, clock: Clock, log: Log)
   if (!isForeign && newer.serial === undefined) return false
   try {
     if (isForeign) {
-      // An old file that somebody has put back looks the same as one that an older version has just written.
+      // The copy is kept aside, because the file may be an old one that somebody restored, not one that an older version just wrote.
       if (copy.serial !== undefined) await setAside([copy.path], clock.wallMs())
       await writeAfter(copy.serial ?? 0, file.path, text, clock)
     } else if (newer.text !== undefined && newer.text !== other.text) {
-      // Only the copy of an interrupted write is not kept: with autolock, it may show a key that this write has encrypted.
+      // After an interrupted write, the old copy is not kept: with autolock, it may contain a key that this write has encrypted.
       const isInterrupted = other === copy && copy.serial !== undefined && own.serial === copy.serial + 1
       const folder = isInterrupted ? undefined : await setAside([other.path], clock.wallMs())
       await writeFileDurably(other.path, newer.text, 0o600)

@@ -1,5 +1,5 @@
 // Renews this node's certificate at a random time after 50 to 80 % of its life, so that nodes that joined together do not renew together.
-// Renews it at once if the node's role or the cluster's root CA has changed, or if it is not valid yet, because a wrong clock has dated it.
+// Renews it at once if the node's role or the cluster's root CA has changed, or if a wrong clock has made it not valid yet.
 
 import type { NodeDescription } from '../../api/spec.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
@@ -16,9 +16,9 @@ import { type CurrentIdentity, certificateOf, type Identity } from './identity.t
 import { identityOf } from './join-cluster.ts'
 
 const ATTEMPT_TIMEOUT_MS = 10_000
-/** `invalid` is the limit while the certificate is not valid, because managers refuse the node meanwhile. */
+/** `invalid` is the longest delay while the certificate is not valid, because managers refuse the node during that time. */
 const BACKOFF_MS = { first: 1_000, most: 300_000, invalid: 15_000 } as const
-/** Timers do not follow the wall clock when it is set. */
+/** The due time is checked at this interval, because timers do not notice when the wall clock is changed. */
 const LOOK_AGAIN_MS = 4_000
 
 /** The wall time at which a certificate is renewed. */
@@ -27,7 +27,7 @@ export function renewalTimeMs(certificate: NodeCertificate, random: Random): num
   return issuedMs + (expiresMs - issuedMs) * (0.5 + 0.3 * random.float())
 }
 
-/** What a node's description says about its certificate: nothing, unless nine tenths of its life are over. */
+/** The certificate's entry in the node's description. Empty unless 90 % of the certificate's lifetime has passed. */
 export function overdueCertificate(
   certificate: NodeCertificate,
   wallMs: number,
@@ -92,7 +92,7 @@ export class CertificateRenewer {
         isAsked = false
         certificate = certificateOf(identity.value)
         dueMs = renewalTimeMs(certificate, random)
-        // If the clocks differ, even a new certificate is due.
+        // If the clocks differ, even a new certificate may be due for renewal at once.
         if (!isDue()) continue
       } catch (error) {
         if (signal.aborted) return
@@ -114,13 +114,13 @@ export class CertificateRenewer {
     const csr = createRequest({ keyPem, subject: { commonName: nodeId, organization: clusterId } })
     const current = certificateOf(identity.value)
     const ask = (): Promise<IssueReply> => this.#ask(csr, failures, signal)
-    // The store of a new manager may still be empty.
+    // Falls back to another manager, because the store of a new manager may still be empty.
     const own = isValidAt(current, clock.wallMs()) ? undefined : issueHere?.(csr)?.catch(ask)
     const reply = await (own ?? ask())
     const renewed: Identity = identityOf(reply, keyPem)
     if (renewed.nodeId !== nodeId || renewed.clusterId !== clusterId)
       throw new CodedError('CERTIFICATE_INVALID', 'the renewed certificate names another node')
-    // The wrong clock may be this node's, so a renewal that cannot wait takes what it gets.
+    // This node's own clock may be the wrong one, so an urgent renewal accepts a certificate even if it looks invalid now.
     if (!isValidAt(certificateOf(renewed), clock.wallMs()) && !isAsked && !isOverdue(current, clock.wallMs()))
       throw new CodedError('CERTIFICATE_INVALID', 'the renewed certificate is not valid now (do the clocks agree?)')
     await save(renewed, signal)

@@ -31,7 +31,7 @@ export type Metric = Named &
     | {
         readonly kind: 'gauge' | 'counter'
         readonly labels?: readonly string[]
-        /** An empty array means that the metric does not apply to this node now. A metric that reads all tasks takes steps. */
+        /** An empty array means that the metric does not apply to this node now. A metric that reads all tasks returns Steps. */
         readonly read: (scrape: Scrape) => readonly Reading[] | Steps<readonly Reading[]>
       }
     | { readonly kind: 'histogram'; readonly read: (scrape: Scrape) => Histogram | undefined }
@@ -42,7 +42,7 @@ export type Metric = Named &
       }
   )
 
-/** The store of a manager that has a leader. One that is cut off would contradict the others with its outdated state. */
+/** The store, if this manager has a leader. A partitioned manager would report outdated values that contradict the other managers. */
 export function currentView({ state }: Scrape): StoreView | undefined {
   return state.kind === 'manager' && (state.isLeader || state.leader !== undefined) ? state.view : undefined
 }

@@ -1,4 +1,4 @@
-// The list of `swarmctl status` and the state of each node, on managers.
+// Metrics for the problems that `swarmctl status` lists and for the state of each node, on managers.
 
 import type { Steps } from '../../lib/async/slices.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'

@@ -1,4 +1,4 @@
-// The metrics of HTTPS: every manager has those of the certificates, and every node with a proxy those of its requests.
+// Metrics of HTTP routes: every manager reports the certificates, and every node with a proxy reports the proxy's requests.
 
 import type { CertificateJson } from '../../api/http/route-json.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -35,7 +35,7 @@ export const ROUTE_METRICS: readonly Metric[] = [
     labels: ['route', 'service', 'code'],
     read: ({ membership }) =>
       (membership?.routes ?? []).flatMap(({ route, service, requests }) =>
-        // A series that begins above 0 would hide the first errors from `rate`.
+        // All status classes are reported from the start, because `rate` would miss the first errors of a series that begins above 0.
         [1, 2, 3, 4, 5].map((digit) => ({
           value: requests.get(digit) ?? 0,
           labels: { route, service, code: `${digit}xx` },

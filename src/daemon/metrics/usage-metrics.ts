@@ -1,4 +1,4 @@
-// What the tasks of each service use on this node.
+// Metrics for the resources that the tasks of each service use on this node.
 
 import type { ServiceTotals } from '../../worker/usage/usage-totals.ts'
 import type { Metric } from './metric.ts'

@@ -9,7 +9,7 @@ import { VERSION } from '../../lib/version.ts'
 import type { Sender, SendResult } from '../../manager/notify/sender.ts'
 import { outsideRequest } from '../outside-request.ts'
 
-/** A test of a webhook makes two requests, within the time that a follower gives the leader. */
+/** Testing a webhook makes two requests, and both must finish before a follower's forwarded request times out. */
 const TIMEOUT_MS = 8_000
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -45,7 +45,7 @@ export function httpSender(clock: Clock): Sender {
     })
 }
 
-/** Reads only as long as the body may be a refusal. */
+/** Stops reading as soon as the body can no longer be one of REFUSING_BODIES. */
 async function refusalIn(answer: IncomingMessage): Promise<string | undefined> {
   let body = ''
   try {
@@ -54,7 +54,7 @@ async function refusalIn(answer: IncomingMessage): Promise<string | undefined> {
       if (![...REFUSING_BODIES.keys()].some((known) => known.startsWith(body))) break
     }
   } catch {
-    // the status stands, even if the rest of the answer is lost
+    // the status still counts, even if the rest of the answer is lost
   }
   return REFUSING_BODIES.get(body.trim())
 }

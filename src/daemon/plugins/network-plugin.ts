@@ -1,4 +1,4 @@
-// Asks a network plugin of this machine for its scope. One of global scope expects the managers to allocate its networks.
+// Asks a network plugin of this machine for its scope. A plugin with global scope expects the managers to allocate its networks.
 
 import { errorCode } from '../../lib/errors.ts'
 import { asObject } from '../engine/engine-json.ts'

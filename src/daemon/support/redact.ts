@@ -51,7 +51,7 @@ function redactField(name: string, value: unknown, words: readonly string[]): un
       KNOWN_NAMES.test(key) && !settingOf('service', key)?.holdsEnvironment ? redactWith(inner, words) : REDACTED
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, kept(key, inner)]))
   }
-  // A health check may print anything that its task knows.
+  // The output of a health check may contain any of the task's secrets.
   if (name === 'Output' && value !== '') return REDACTED
   if (SECRET_NAMES.test(name) && value !== null) return REDACTED
   return redactWith(value, words)

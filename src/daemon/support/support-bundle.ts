@@ -38,7 +38,7 @@ const TASKS_MAX = 5_000
 const WORDS_MAX = 5_000
 const SLICE_MS = 8
 
-/** How the bundle shows each kind. undefined: metrics.txt only counts the objects, because they may hold keys or tell about people. */
+/** How the bundle shows each kind. undefined: metrics.txt only counts the objects, because they may hold keys or personal data. */
 const ENCODERS: {
   readonly [K in ObjectKind]: ((object: ObjectsByKind[K], state: ManagerState) => string) | undefined
 } = {

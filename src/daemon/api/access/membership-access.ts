@@ -1,4 +1,4 @@
-// How this machine enters a cluster, and the keys with which others do.
+// How this machine creates or joins a cluster, and the tokens and keys that a cluster needs for that.
 
 import type { ExternalSigner } from '../../../manager/ca/external-ca.ts'
 import type { InitRequest, JoinRequest, RestoreRequest } from '../../membership-requests.ts'

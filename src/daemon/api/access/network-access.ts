@@ -1,4 +1,4 @@
-// The cluster's networks on this node, and their check on all nodes.
+// Access to the cluster's networks on this node, and to the connectivity check between nodes.
 
 import type { AttachmentRequest } from '../../../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../../api/network-check.ts'
@@ -28,7 +28,7 @@ export interface AttachmentAccess {
    */
   hold(holder: string, needs: NetworkNeeds): Promise<ContainerNetworks>
   release(holder: string): void
-  /** Brings back those networks of a stopped container that the engine has pruned. Never throws. */
+  /** Recreates those networks of a stopped container that the engine has pruned. Never throws. */
   prepareStart(containerId: string): Promise<void>
 }
 

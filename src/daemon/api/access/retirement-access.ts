@@ -1,4 +1,4 @@
-// How this machine leaves its cluster, and the data that holds it back.
+// How this machine leaves its cluster, and which volumes prevent it from leaving.
 
 import type { HoldJson } from '../../../api/retirement.ts'
 import type { OwnData } from '../../../worker/tasks/own-data.ts'
@@ -7,8 +7,8 @@ export interface RetirementAccess {
   leave(force: boolean): Promise<void>
   /** Asks the managers which volumes need this node. @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM */
   ownHolds(): Promise<readonly HoldJson[]>
-  /** As `ownHolds`, from the leader and with the progress of moves. */
+  /** Like `ownHolds`, but asks the leader, which also reports the progress of volume moves. */
   ownProgress(): Promise<readonly HoldJson[]>
-  /** The data that this node takes for needed, without asking a manager. @throws {CodedError} NOT_IN_SWARM */
+  /** This node's own estimate of the data that is still needed. @throws {CodedError} NOT_IN_SWARM */
   ownData(): Promise<readonly OwnData[]>
 }

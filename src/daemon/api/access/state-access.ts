@@ -1,4 +1,4 @@
-// This node's state, and the way to the leader.
+// Access to this node's state, and to the leader.
 
 import type { ClientRequest, RequestOptions } from 'node:http'
 import type { ManagerAddress } from '../../../api/dispatcher.ts'

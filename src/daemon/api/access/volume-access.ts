@@ -1,4 +1,4 @@
-// The leader's work on volumes, and this node's own volumes.
+// Access to the leader's volume controllers, and to this node's own volumes.
 
 import type { VolumeLoops } from '../../../manager/control/volumes/volume-maintenance.ts'
 import type { EngineVolumes } from '../../../worker/volumes/engine-volumes.ts'
@@ -6,6 +6,6 @@ import type { EngineVolumes } from '../../../worker/volumes/engine-volumes.ts'
 export interface VolumeAccess {
   /** @throws {CodedError} NOT_LEADER */
   volumeLoops(): VolumeLoops
-  /** This node's own volumes. @throws {CodedError} NOT_IN_SWARM */
+  /** @throws {CodedError} NOT_IN_SWARM */
   nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
 }

@@ -25,7 +25,7 @@ export interface AuditFileOptions {
   readonly log: Log
 }
 
-/** The members of a committed line that say where its record stands. */
+/** The fields of a committed line that give its record's position in the audit log. */
 interface Place extends Pick<AuditLine, 'ID' | 'Time'> {
   readonly Cluster: string
   /** see `Cluster.history` */
@@ -35,10 +35,10 @@ interface Place extends Pick<AuditLine, 'ID' | 'Time'> {
 
 const FULL_BYTES = 10 * 1024 * 1024
 const FILES = 5
-/** Records wait this long for others, so that the rate of writes does not decide the rate of system calls. */
+/** Records are batched for this long, so that a high rate of records does not cause as many system calls. */
 const GATHER_MS = 1_000
 const RETRY_MS = 5_000
-/** of each sort, while the disk is slow or full. Committed records beyond it are read from the store again; others are lost. */
+/** Limit of each queue. Committed records beyond it are read from the store again later; uncommitted ones are lost. */
 const MAX_WAITING = 20_000
 const LINES_PER_WRITE = 2_000
 const COMMITTED_LINE = '{"Cluster":"'
@@ -49,9 +49,9 @@ export class AuditFile {
   readonly #log: Log
   readonly #mutex = new Mutex()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
-  /** They wait here even while the file is behind, because the store may be trimmed before it is read again. */
+  /** Queued even while `#isBehind` is set, because the store may drop old records before it is read again. */
   #committed: Audit[] = []
-  /** the store may have any number of records that the file lacks */
+  /** true if the store may have records that the file lacks */
   #isBehind = true
   #last: Place | undefined
   readonly #own: string[] = []
@@ -75,13 +75,13 @@ export class AuditFile {
     if (source) this.#flushIn(GATHER_MS)
   }
 
-  /** For a record that the cluster does not have. */
+  /** Queues a record that is not committed to the cluster's store. */
   add(record: IdentifiedRecord): void {
     if (this.#own.length < MAX_WAITING) this.#own.push(lineOf(record))
     this.#flushIn(GATHER_MS)
   }
 
-  /** Writes all that waits. Never rejects: after an error, it tries again later. */
+  /** Writes all queued records. Never rejects: after an error, it tries again later. */
   flush(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -153,13 +153,13 @@ function unwritten(
   last: Place | undefined,
 ): readonly Audit[] {
   if (last?.Cluster !== cluster.id) return records.toSorted(compareRecords)
-  // A restore may have gone back before the last line. Then indexes that the file has are used again.
+  // A restore may have reset the store to a state older than the file's last line. The store then reuses indexes that the file has.
   const isRewound = cluster.history?.id !== last.History && !view.get('audit', last.ID)
   const isLater = ({ meta }: Audit): boolean => parseTime(meta.createdAt) > parseTime(last.Time)
   return records.filter((record) => follows(record, last) || (isRewound && isLater(record))).sort(compareRecords)
 }
 
-/** undefined for a line that somebody else has damaged */
+/** undefined if the line is missing or damaged */
 function placeOf(line: string | undefined): Place | undefined {
   try {
     return line === undefined ? undefined : (JSON.parse(line) as Place)

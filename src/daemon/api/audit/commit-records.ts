@@ -1,4 +1,4 @@
-// Commits audit records that no change carries: on the leader through its proposer, on a follower through the leader's control port.
+// Commits audit records that belong to no transaction: the leader proposes them, and a follower sends them to the leader's control port.
 
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
@@ -11,7 +11,7 @@ import { type ManagerState, noLeader, requireManager } from '../node-state.ts'
 
 export const MAX_RECORDS_PER_COMMIT = 100
 
-/** A repetition does no harm, because the store refuses an id that it has. */
+/** Safe to repeat, because the store refuses a record whose id already exists. */
 export async function commitRecords(
   cluster: StateAccess,
   records: readonly IdentifiedRecord[],
@@ -27,7 +27,7 @@ export async function commitRecords(
     headers: { 'content-type': 'application/json', ...callerHeader(self) },
     signal,
   })
-  // An error after the response would have no listener.
+  // Without this listener, an error after the response would be unhandled.
   outgoing.on('error', () => {})
   outgoing.end(JSON.stringify(records))
   const [incoming] = (await once(outgoing, 'response')) as [IncomingMessage]
@@ -35,7 +35,7 @@ export async function commitRecords(
   if (incoming.statusCode !== 204) throw new CodedError('UNAVAILABLE', `the leader answered ${incoming.statusCode}`)
 }
 
-/** Each record is a transaction, so that a known id refuses only itself. They share one entry. */
+/** Proposes each record as its own transaction, so that a duplicate id does not make the others fail. They share one Raft entry. */
 export async function proposeRecords(
   { view, proposer }: Pick<ManagerState, 'view' | 'proposer'>,
   records: readonly IdentifiedRecord[],

@@ -1,10 +1,10 @@
-// Bounds the records of requests that cost their sender nothing: refusals, failures and reads. The first of its kind is recorded at once.
-// Its repetitions are counted, and become one record when the period ends.
+// Limits the number of audit records for refusals, failures and reads, which a client can cause in any number. The first of each kind is
+// recorded at once. Its repetitions are counted, and become one record when the period ends.
 
 import { type AuditRecord, isRead, UNKNOWN_USER } from '../../../api/audit.ts'
 
 export const FOLD_MS = 60_000
-/** Different refusals and failures in one period. All further ones of that user are counted together. */
+/** Maximum number of distinct refusals and failures of one user in a period. Any further ones are counted in a single record. */
 const MAX_REFUSALS = { user: 100, unknown: 5 } as const
 /** Bounds the memory. Beyond it, reads are recorded one by one, and refusals are counted together for each user. */
 const MAX_FOLDS = 2_000
@@ -22,7 +22,7 @@ export class Folding {
     return this.#folds.size === 0
   }
 
-  /** Whether the record was counted. If not, the caller must keep it. */
+  /** Returns true if the record was counted as a repetition. Otherwise the caller must store the record. */
   absorbs(record: AuditRecord): boolean {
     const isDone = record.Outcome === 'done'
     if (isDone && !isRead(record)) return false

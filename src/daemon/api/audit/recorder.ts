@@ -1,5 +1,5 @@
-// Takes the records that no transaction carries: refusals, failures, reads of keys, and requests for an engine. A manager commits them a
-// moment later, through the leader. A record that cannot be committed goes to this node's file, so that no request has to wait for a quorum.
+// Collects audit records that belong to no transaction: refusals, failures, reads of keys, and requests for an engine. A manager commits
+// them shortly after, through the leader. If that fails, they go to this node's file, so that no request has to wait for a quorum.
 
 import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../../api/audit.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
@@ -27,9 +27,9 @@ interface Waiting {
   isInFile: boolean
 }
 
-/** Refusals may fill only half of the queue, so that they leave room for what an admin does to repair the cluster. */
+/** Refusals may fill only half of the queue, so that there is room for the records of an admin who repairs the cluster. */
 const MAX_WAITING = 1_000
-/** between two commits; it bounds the Raft entries that this node causes */
+/** Pause between two commits. It limits the number of Raft entries that this node causes. */
 const PAUSE_MS = 100
 const RETRY_MS = 1_000
 const COMMIT_MS = 5_000
@@ -117,7 +117,7 @@ export class Recorder {
     return hasFeature(cluster, 'rbac') ? cluster?.id : undefined
   }
 
-  /** Never rejects. Records stay while this node is no manager, because `swarm init --force-new-cluster` makes it one again. */
+  /** Never rejects. Records stay queued while this node is no manager, because `swarm init --force-new-cluster` can make it one again. */
   async #drain(): Promise<void> {
     if (this.#isDraining) return
     this.#isDraining = true

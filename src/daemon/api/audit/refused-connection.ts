@@ -1,4 +1,4 @@
-// The record of a client that was turned away before its first request, because of its certificate.
+// The audit record for a client that was refused because of its certificate, before its first request.
 
 import { type AuditRecord, UNKNOWN_USER } from '../../../api/audit.ts'
 import { CodedError } from '../../../lib/errors.ts'

@@ -1,4 +1,4 @@
-// Appends lines to a file that only its owner may read. A full file becomes NAME.1, the one before it NAME.2, and so on.
+// Appends lines to a file that only its owner may read. A full file is renamed to NAME.1, the previous one to NAME.2, and so on.
 
 import { mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -8,7 +8,7 @@ export interface RotatedFileOptions {
   readonly path: string
   /** A file is rotated when it has reached this size. */
   readonly fullBytes: number
-  /** including the current one */
+  /** number of files, including the current one */
   readonly files: number
 }
 

@@ -191,7 +191,7 @@ export class AccessGuard implements ConnectionGuard {
     })
   }
 
-  /** Anybody can write a user's name into a certificate, so it counts only with a root's signature. The certificate may have expired. */
+  /** Anybody can put a user's name into a certificate, so the name is trusted only if a root CA has signed it. Expiry is ignored. */
   #provenName(certificate: X509Certificate): string | undefined {
     const cluster = this.#view()?.cluster()
     if (!cluster) return undefined

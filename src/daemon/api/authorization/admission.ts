@@ -1,4 +1,4 @@
-// Decides with which rights a request is let in, and whether its caller still has them.
+// Determines the rights with which a request is admitted, and checks whether its caller still has them.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { ADMIN, covers, type Rights } from '../../../api/rbac/rights.ts'
@@ -8,10 +8,10 @@ import { type ClusterState, notLeader, requireManager } from '../node-state.ts'
 
 type Request = IncomingRequest & NamedRequest
 
-/** Enough for a ping, from which a client learns that this node is no manager. */
+/** These rights allow a ping, from which a client learns that this node is not a manager. */
 const NO_STACKS: Rights = { role: 'viewer', stacks: [] }
 
-/** Whether the store has no say: the caller is always an admin, or the manager at the other end of the tunnel has decided. */
+/** Whether no role check is needed: the caller is always an admin, or the manager that opened the tunnel has authorized the request. */
 export function isBeyondRoles({ caller, via }: IncomingRequest): boolean {
   return via === 'tunnel' || (caller.identity.kind === 'machine' && caller.as === undefined)
 }
@@ -36,7 +36,7 @@ export function rightsFor(request: Request, state: ClusterState, wallMs: number)
 
 /** @throws {CodedError} FORBIDDEN */
 export function requireKept({ name }: NamedRequest, before: Rights, now: Rights): void {
-  // A stream of events keeps the stacks with which it began, so its client must connect again to get a new one.
+  // An event stream shows only the stacks that its caller had at the start, so the client must also reconnect after gaining a stack.
   if (covers(now, before) && (name.object !== 'event' || covers(before, now))) return
   throw forbidden('changed', 'your rights have changed since this request began: send it again')
 }

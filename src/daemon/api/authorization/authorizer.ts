@@ -1,4 +1,4 @@
-// The one way into the API. Plain, upgraded and hijacked requests pass here, whoever answers them: a route, an engine or another node.
+// The API's only entry point. All requests pass here, also upgraded and hijacked ones, whether a route, an engine or another node answers.
 
 import { httpStatus } from '../../../api/error-status.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
@@ -22,7 +22,7 @@ export interface AuthorizerOptions extends TrailOptions {
 
 type Entered = Omit<AuthorizedRequest, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
 
-/** After this wait, an admin is served with the rights that this manager knows: he must be able to repair a cluster without a quorum. */
+/** After this wait, admins are authorized from a possibly stale store, so that they can repair a cluster without a quorum. */
 const ADMIN_WAIT_MS = 1_000
 
 export class Authorizer {
@@ -35,7 +35,7 @@ export class Authorizer {
   }
 
   /**
-   * Names the request, checks its caller's role, and has it served.
+   * Looks up the request in the request table, checks its caller's role, and calls `serve`.
    * @param serve resolves with the status of the response: when that has ended, or when the connection has become a raw stream
    * @param options.isRaw the request lasts as long as its connection
    * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, TOO_MANY_REQUESTS, and the errors of `serve`
@@ -45,7 +45,7 @@ export class Authorizer {
     serve: (authorized: AuthorizedRequest) => Promise<number>,
     { isRaw = false } = {},
   ): Promise<void> {
-    // Spreads stand last: V8 makes new hidden classes each time it adds fields to the copy that a leading spread has made.
+    // The spread comes last for speed: if an object literal begins with a spread, V8 creates new hidden classes for the fields after it.
     const { name, id, route } = this.#options.table.find(incoming.method, incoming.target.path)
     const named = { name, id, route, ...incoming }
     const request: Entered = { trail: new Trail(named, this.#options), ...named }
@@ -105,7 +105,7 @@ export class Authorizer {
     return authorized
   }
 
-  /** Every request ends here, once. */
+  /** Called exactly once for each request. */
   #ended({ method, target, caller, trail }: Entered, outcome: Outcome): void {
     trail.end(outcome)
     if (outcome.kind === 'answered') return
@@ -118,13 +118,13 @@ export class Authorizer {
   }
 }
 
-/** A forwarded request has waited at the follower, and a ping needs no right. */
+/** For a forwarded request, the follower has already waited for a current store. A ping needs no rights. */
 function needsCurrentStore(request: Entered): boolean {
   const { via, name, caller } = request
   return via === 'client' && !isBeyondRoles(request) && (name.object !== 'api' || caller.as !== undefined)
 }
 
-/** A write is confirmed just before it runs. Its connection must stay, so that an admin who lowers his own role gets the answer. */
+/** A write is checked again just before it runs. Its connection is not closed, so that admins who lower their own role get the answer. */
 function mayOutlastRights(authorized: AuthorizedRequest): boolean {
   return !isBeyondRoles(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
 }

@@ -1,4 +1,4 @@
-// The requests for an engine that have a name. All others are for admins, and need no row.
+// The rows of the request table for requests that go to an engine. Requests without a row are allowed only to admins.
 
 import type { RequestName } from '../http/request-name.ts'
 

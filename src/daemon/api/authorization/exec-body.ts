@@ -1,4 +1,4 @@
-// The audit log names the program of an exec, which only the body of its request tells.
+// Reads the body of a request that creates an exec, because the audit log records the exec's program.
 
 import type { IncomingMessage } from 'node:http'
 import { parseJson } from '../../engine/engine-json.ts'

@@ -1,4 +1,4 @@
-// A request as it comes to the authorizer: who sends it, and by which way.
+// A request as the authorizer receives it: who sent it, and whether it came directly, forwarded or through a tunnel.
 
 import { AS_HEADER } from '../../../api/rbac/caller.ts'
 import { forbidden } from '../../../manager/rbac/rights-of.ts'
@@ -21,7 +21,7 @@ export function incomingRequestOf(
 ): IncomingRequest {
   const { connection, caller, via } = origin
   const as = header(AS_HEADER)
-  // A manager that knows this header turns it into a part of the caller.
+  // A manager that supports this header moves its value into the caller, so only an older manager passes the header on.
   if (as !== undefined && via !== 'client') throw forbidden('as', 'the manager that you asked is too old for --as')
   const named = via === 'client' ? undefined : header(CALLER_HEADER)
   return {
@@ -35,7 +35,7 @@ export function incomingRequestOf(
   }
 }
 
-/** A name that is too long for any user is cut, because logs keep it. */
+/** Truncates a name that is longer than any valid user name, because the name is written to logs. */
 function userName(header: string): string {
   return decodePart(header).slice(0, MAX_NAME_CHARACTERS)
 }

@@ -1,11 +1,11 @@
-// Rights come from a manager's own store, and a manager that is cut off from the others does not hear of a revocation.
+// Checks that a manager's store is current. Rights come from that store, and a partitioned manager does not learn of a revocation.
 
 import { unlessAborted } from '../../../lib/async/scope.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StateAccess } from '../access/state-access.ts'
 
-/** How long a restricted caller waits for a current store. It outlasts an election. */
+/** How long a restricted caller waits for a current store. An election takes less time. */
 export const CURRENT_MS = 5_000
 
 const RETRY_MS = 50

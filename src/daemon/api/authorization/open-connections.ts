@@ -1,4 +1,4 @@
-// Limits the connections of each user who is no admin, so that one client's leak cannot use up a manager's files.
+// Limits the connections of each non-admin user, so that a client that leaks connections cannot use up a manager's file descriptors.
 
 import { LIMITS } from '../../../api/limits.ts'
 import { type Caller, holderOf } from '../../../api/rbac/caller.ts'
@@ -28,7 +28,7 @@ export class OpenConnections {
   /** Counts the connection until it closes, or refuses it and returns false. */
   admit({ connection, caller }: Origin): boolean {
     if (caller.identity.kind === 'machine') return true
-    // Its `close` may have passed while its certificate was checked.
+    // The connection may have closed while its certificate was checked. Its `close` event would then never reach this code.
     if (connection.destroyed) return false
     const holder = holderOf(caller)
     if ((this.#counts.get(holder) ?? 0) >= LIMITS.userConnections && !this.#isAdmin(caller)) {

@@ -17,7 +17,7 @@ export interface OpenRequestsOptions {
   readonly log: Log
 }
 
-/** A certificate expires, and a manager is cut off, without any change in the store. */
+/** Open requests are also checked at this interval, because a certificate's expiry or a network partition causes no store event. */
 const LOOK_MS = 2_000
 
 export class OpenRequests {
@@ -33,7 +33,7 @@ export class OpenRequests {
 
   /**
    * Watches the request while it is served.
-   * @param isRaw and then until its connection closes
+   * @param isRaw keeps watching after `serve` has resolved, until the connection closes
    * @throws {CodedError} TOO_MANY_REQUESTS
    */
   async during<T>(
@@ -116,7 +116,7 @@ export class OpenRequests {
   }
 }
 
-/** The labels of a service name its stack, and the role of its Docker socket. Its other changes are frequent, and wait for the next look. */
+/** A service's labels set its stack and the role of its Docker socket. Other changes of a service are left to the periodic check. */
 function mayChangeRights({ objectKind, old, new: next }: StoreEvent): boolean {
   if (old?.kind === 'service') return next?.kind !== 'service' || !isDeepStrictEqual(old.spec.Labels, next.spec.Labels)
   return objectKind === 'user' || objectKind === 'stack' || objectKind === 'cluster'

@@ -1,4 +1,4 @@
-// Decides which requests the audit log records, and which of their words it may keep.
+// Decides which requests the audit log records, and which parts of a request a record may contain.
 
 import type { AuditedObject } from '../../../api/audit.ts'
 import { isRecord } from '../../../api/spec-equality.ts'
@@ -19,7 +19,7 @@ const KEPT_PARAMETERS: ReadonlySet<string> = new Set([
   't',
   'tag',
 ])
-/** POSTs that change nothing worth a record */
+/** POST requests that change nothing worth recording */
 const IDLE = /^\/(?:containers|exec)\/.+\/(?:wait|resize)$/
 const ENGINE_OBJECT = /^\/(container|volume)s\/(?!(?:create|prune|json)$)([^/]+)/
 
@@ -27,7 +27,7 @@ export function isRecorded(
   { caller, method, target, name }: IncomingRequest & NamedRequest,
   isRefused: boolean,
 ): boolean {
-  // With each deployment, clients ask for the digests of images, and continue if they are refused.
+  // Clients ask for image digests in every deployment and continue after a refusal, so these requests are not recorded.
   if (method === 'GET' && target.path.startsWith('/distribution/')) return false
   if (isRefused) return true
   if (caller.as !== undefined) return name.object !== 'api'
@@ -48,7 +48,7 @@ export function namedObjects({ name, id, target }: IncomingRequest & NamedReques
   return Kind === undefined ? [] : [{ Kind, Name }]
 }
 
-/** A client may put a whole command line, or `NAME=value`, where the program belongs. */
+/** A client may send a whole command line, or `NAME=value`, in place of the program's name. */
 export function programOf(body: unknown): string | undefined {
   // The engine ignores the case of a field's name, and takes the last of several.
   const command = isRecord(body)

@@ -1,4 +1,4 @@
-// Makes the state through which a request reads and changes the cluster. Handlers have no other way to the store.
+// Builds the state through which a request reads and changes the cluster. Handlers have no other access to the store.
 
 import type { Clock } from '../../../lib/time/clock.ts'
 import { adminProposer, guardedProposer } from '../../../manager/rbac/guarded-proposer.ts'

@@ -1,11 +1,11 @@
-// Names every request: by one of swarmd's routes, by a request for the engine that has a name, or as a matter for admins.
+// Classifies every request: as a route of swarmd, as a known request for the engine, or as an unknown one that only admins may send.
 
 import type { NamedRequest } from '../http/authorized-request.ts'
 import type { RequestName } from '../http/request-name.ts'
 import { decodePart, type Route, Router } from '../http/router.ts'
 import { ENGINE_REQUESTS } from './engine-requests.ts'
 
-/** As in the engine, `{id}` may contain slashes: the cluster's view has `node/name`, and images have `repository/name`. */
+/** As in the engine, `{id}` may contain slashes: the cluster-wide view has `node/name`, and images have `repository/name`. */
 const ENGINE_PATTERNS = ENGINE_REQUESTS.map((name) => ({
   name,
   pattern: new RegExp(`^${name.path.replace('{id}', '(.+)')}$`, 's'),

@@ -1,5 +1,5 @@
-// The audit records of one request. Each transaction carries its own record. A request without one is recorded when it ends, if it was
-// refused, may have changed something, has handed out keys or data, or has used another's rights.
+// The audit records of one request. Each transaction carries its own record. A request without a transaction is recorded when it ends, if
+// it was refused, may have changed something, has returned keys or data, or has used another user's rights.
 
 import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
 import { httpStatus } from '../../../api/error-status.ts'
@@ -15,9 +15,8 @@ import { asksForRetry } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import { isRecorded, namedObjects, programOf, requestText } from './recorded-request.ts'
 
-/** How a request has ended. */
 export type Outcome =
-  /** `status` may be an engine's or the leader's error */
+  /** `status` may be an error status from an engine or from the leader */
   { readonly kind: 'answered'; readonly status: number } | { readonly kind: 'thrown'; readonly error: unknown }
 
 export interface TrailOptions {
@@ -44,7 +43,7 @@ export class Trail {
     this.#startMs = options.clock.wallMs()
   }
 
-  /** @param id the same in each attempt on each manager, so that a repetition that finds its work done adds no record */
+  /** @param id must be the same in every attempt on every manager, so that a retry of a completed request adds no second record */
   identify(id: string): void {
     this.#id = id
   }
@@ -67,17 +66,17 @@ export class Trail {
     }
   }
 
-  /** Names the object more exactly than the path does. */
+  /** Sets the record's object, if the handler knows it more exactly than the request's path tells. */
   concerns(Kind: string, ID: string): void {
     this.#objects = [{ Kind, ID }]
   }
 
-  /** Adds a word from the body to the request's text. It must hold no secret. */
+  /** Adds a word from the request's body to the record. The word must not contain a secret. */
   notes(word: string): void {
     this.#note = ` ${word}`
   }
 
-  /** @param body of a request that creates an exec, parsed */
+  /** @param body the parsed body of a request that creates an exec */
   runs(body: unknown): void {
     this.#program = programOf(body)
   }
@@ -91,7 +90,7 @@ export class Trail {
     this.#hasRecord = true
   }
 
-  /** The leader has answered the request, and has recorded it. */
+  /** Call this when the leader has answered and recorded the request, so that this node does not record it too. */
   leftToLeader(): void {
     this.#isLeaders = true
   }
@@ -113,7 +112,7 @@ export class Trail {
     else recorder.add(record, id)
   }
 
-  /** Whether the manager that has forwarded the request sends it again. */
+  /** Whether the manager that forwarded the request will retry it. */
   #isRepeated(outcome: Outcome): boolean {
     if (this.#request.via !== 'forwarded' || outcome.kind !== 'thrown') return false
     return asksForRetry(outcome.error) || errorCode(outcome.error) === 'PROPOSAL_UNKNOWN'
@@ -149,7 +148,7 @@ export class Trail {
   }
 }
 
-/** The object of a stack's plan that has broken a rule. */
+/** Returns the object in a stack's plan that violated an rbac rule, if the error names one. */
 function refusedObjects(error: unknown): readonly AuditedObject[] {
   if (!(error instanceof CodedError) || error.details.rule === undefined) return []
   const { kind, name } = error.details

@@ -1,5 +1,5 @@
-// The raw stream of an exec cannot say that it broke, and the docker CLI then asks for the exit code. It would take a command that still
-// runs for one that has ended with 0. So the question fails for an exec whose output was cut off.
+// The raw stream of an exec cannot report that it broke. The docker CLI then asks for the exit code, and would take a command that is still
+// running for one that exited with 0. So the request for the exit code fails if the exec's output was cut off.
 
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -9,7 +9,7 @@ import { RecentMap } from '../../../lib/collections/recent-map.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 
-/** A client asks at once, so only the execs of one outage have to be kept. */
+/** A client asks for the exit code at once, so only the execs of one outage have to be remembered. */
 const BROKEN_KEPT = 1024
 const EXEC_ID = /^[0-9a-f]{64}$/
 
@@ -18,7 +18,7 @@ export class BrokenExecs {
   readonly #folder: string | undefined
   #isClosed = false
 
-  /** @param folder has a file for each open stream, because a slow client may notice the end of swarmd only when the next one runs */
+  /** @param folder gets a file for each open stream, because a slow client may ask for the exit code only after swarmd has restarted */
   constructor(folder: string | undefined) {
     this.#folder = folder
     if (folder === undefined) return
@@ -35,7 +35,7 @@ export class BrokenExecs {
     })
     if (this.#folder === undefined || !EXEC_ID.test(id) || client.destroyed) return
     const path = join(this.#folder, id)
-    // An exec works without its file.
+    // A write error is ignored, because the exec also works without the file.
     const written = writeFile(path, '').catch(() => {})
     client.once('close', () => {
       if (!this.#isClosed) written.then(() => rm(path, { force: true })).catch(() => {})
@@ -47,7 +47,7 @@ export class BrokenExecs {
     this.#isClosed = true
   }
 
-  /** Fails once, so that a client can still wait for the command's end. @throws {CodedError} OUTPUT_LOST */
+  /** Throws only once for each exec, so that a client can still wait for the command to end. @throws {CodedError} OUTPUT_LOST */
   refuseExitCode({ name, id }: AuthorizedRequest): void {
     if (name.path !== '/exec/{id}/json' || !this.#broken.get(id)) return
     this.#broken.set(id, false)

@@ -1,5 +1,5 @@
-// Keeps a plain container's egress link in step with its networks. That link is on a hidden network, which also publishes the container's
-// ports. As Docker's `docker_gwbridge`, it comes with the first overlay that is not internal, and goes with the last.
+// Adds and removes a plain container's egress link. That link is on a hidden network, which also publishes the container's ports. Like
+// Docker's `docker_gwbridge`, it is added with the first overlay network that is not internal, and removed with the last.
 
 import type { Network } from '../../../api/objects.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
@@ -13,7 +13,7 @@ import type { ServerContext } from '../server-context.ts'
 /** What a network means for egress. `unknown`: an overlay whose record this node lacks. */
 type Role = 'egress' | 'open overlay' | 'gateway' | 'closed' | 'unknown'
 
-/** An egress link stays beside a later bridge, so that open connections continue. */
+/** An existing egress link is kept when the container joins a bridge network, so that open connections continue. */
 function egressChange(roles: readonly Role[]): 'add' | 'remove' | undefined {
   if (roles.includes('open overlay')) return roles.includes('egress') || roles.includes('gateway') ? undefined : 'add'
   return roles.includes('egress') && !roles.includes('unknown') ? 'remove' : undefined
@@ -25,7 +25,7 @@ export function publishesOnHost(host: JsonObject): boolean {
 
 export class ContainerEgress {
   readonly #server: ServerContext<NetworkAccess>
-  /** by id of the container: its last change; the next one waits for it */
+  /** The last change of each container, by container id. The next change waits for it. */
   readonly #turns = new Map<string, Promise<unknown>>()
 
   constructor(server: ServerContext<NetworkAccess>) {
@@ -34,7 +34,7 @@ export class ContainerEgress {
 
   /**
    * Call this when a container has joined or left a network.
-   * @param joined the network that it has joined, whose record may still be on its way
+   * @param joined the network that it has joined, whose record may not have reached this node yet
    * @returns the engine's refusal, if there is one
    */
   settle(attachments: AttachmentAccess, id: string, joined?: Network): Promise<EngineAnswer | undefined> {

@@ -31,7 +31,7 @@ export async function engineImage(engine: Engine, reference: string): Promise<En
   return { ...inspectedContent(inspected), id: asText(Id), tags: asList(RepoTags).map(asText), isComplete }
 }
 
-/** `id` is that of `wanted` on its own engine. It does not decide alone, because it stands for all platforms of an image. */
+/** @param id the id of `wanted` on its own engine. Equal ids are not enough, because one id covers all platforms of an image. */
 export function isSameImage(found: EngineImage, wanted: ImageContent, id: string): boolean {
   if (found.isComplete === false || !isDeepStrictEqual(found.layers, wanted.layers)) return false
   // Engines differ in how they write a missing time.

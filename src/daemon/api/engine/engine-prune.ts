@@ -10,13 +10,13 @@ import type { ServerContext } from '../server-context.ts'
 import { parsePruneTime } from './prune-time.ts'
 
 /**
- * The engine spares only networks that have all labels of `label!`, so swarmd cannot add its own to the user's. With such a filter, the
- * engine only checks the request, and swarmd removes the networks one by one.
+ * The engine spares only networks that have all labels in `label!`, so swarmd cannot add its own label to the user's filter. If the user
+ * gives that filter, the engine only validates the request, and swarmd removes the networks one by one.
  */
 export async function pruneEngineNetworks({ engine, clock }: ServerContext, call: Call): Promise<EngineAnswer> {
   const filters = parseFilters(parameter(call, 'filters'))
   const isByHand = filters.has('label!')
-  // no network both has and lacks the label
+  // with `isByHand`, the engine removes nothing, because no network both has and lacks the label
   const ours = { 'label!': [NETWORK_ID_KEY], ...(isByHand && { label: [NETWORK_ID_KEY] }) }
   const query = new URLSearchParams(call.query)
   query.set('filters', JSON.stringify({ ...Object.fromEntries(filters), ...ours }))

@@ -18,7 +18,7 @@ import { shownEvent } from './network-view.ts'
 
 /** A client that reads too slowly is disconnected when more than this waits to be sent. */
 export const MAX_BUFFERED_BYTES = 4 * 1024 * 1024
-/** The engine ends its stream at `until` by itself. Its earlier events may still be on their way then. */
+/** The engine ends its stream at `until` by itself. This extra time lets its last events arrive. */
 const ENGINE_END_MS = 2000
 const MAX_LINE_CHARACTERS = 1024 * 1024
 
@@ -132,7 +132,7 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
     else await sleep(clock, Math.max(0, span.untilMs - clock.wallMs()) + ENGINE_END_MS, ended.signal)
   } finally {
     stop()
-    // Only `until` is a regular end. An engine that shuts down ends its stream as if it were complete.
+    // The stream ends normally only at `until`. The engine's own end proves nothing, because it also ends the stream when it shuts down.
     const isWhole = span.untilMs !== undefined && (!ended.signal.aborted || incoming.complete)
     outgoing.destroy()
     if (isWhole) response.end()

@@ -1,5 +1,5 @@
-// Tells a client that could not get an image's digest from one that does not want it. Both send the bare tag in their update, but only
-// the first has just asked for the digest, on the same connection.
+// Distinguishes a client that could not get an image's digest from a client that does not want a digest. Both send the bare tag in their
+// update, but only the first has just asked for the digest, on the same connection.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
@@ -16,13 +16,13 @@ export interface FailedLookUp {
   readonly cause: string
 }
 
-/** As a header, the failure reaches the leader with a forwarded update. */
+/** The failure is stored in a request header, so that it also reaches the leader when the update is forwarded. */
 const HEADER = 'x-swarmd-failed-look-up'
 const CAUSE_CHARACTERS = 500
 
 export class FailedLookUps {
   readonly #engine: Engine
-  /** the last look-up of each connection, until its next write */
+  /** the failed look-up of each connection, kept until the connection's next write request */
   readonly #failures = new WeakMap<object, FailedLookUp>()
 
   constructor(engine: Engine) {

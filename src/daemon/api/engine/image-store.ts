@@ -11,7 +11,7 @@ import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type EngineImage, engineImage, hasContainerdStore } from './engine-image.ts'
 
-/** The code of the error if the engine has answered, and has made no image of the archive. */
+/** Error code: the engine has answered, but has not created an image from the archive. */
 export const NOT_LOADED = 'IMAGE_NOT_LOADED'
 
 /** Maximum number of an engine's images that are searched for common layers. */
@@ -23,7 +23,7 @@ const MAX_ANSWER_BYTES = 1024 * 1024
  * @param prefix only images with a name that begins like this
  */
 export async function* completeImages(engine: Engine, prefix = ''): AsyncIterable<EngineImage> {
-  // containerd's store also loads an image whose layers it lacks, so it must be able to say afterwards whether one is complete.
+  // containerd's store loads an image even if layers are missing, so an image counts only if the engine reports it as complete.
   const needsProof = await hasContainerdStore(engine)
   const images = asList(await engine.docker().listImages().catch(unlessRefused))
     .map(asObject)
@@ -34,7 +34,7 @@ export async function* completeImages(engine: Engine, prefix = ''): AsyncIterabl
   }
 }
 
-/** How many of `layers`, counted from the lowest, one of the images has. */
+/** Returns how many of `layers`, counted from the lowest, can be found in a single one of the images. */
 export async function commonLayers(
   images: AsyncIterable<EngineImage> | readonly EngineImage[],
   layers: readonly string[],
@@ -70,7 +70,7 @@ export async function loadImage(engine: Engine, archive: Readable): Promise<read
   const sent = pipeline(archive, outgoing)
   const loaded = once(outgoing, 'response').then(
     ([incoming]) => loadedNames(incoming as IncomingMessage),
-    // A broken archive breaks the request too, and is the cause.
+    // If the archive fails, the request fails too. The archive's error is the cause, so it is reported first.
     (error: unknown) => sent.then(() => Promise.reject(error)),
   )
   try {

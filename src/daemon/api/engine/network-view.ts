@@ -90,7 +90,7 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
       HostConfig: {
         ...host,
         ...(isTask && isChanged && { NetworkMode: 'default' }),
-        // The engine may have swarmd's name server first. Those that the user gave follow it, or are in the options of an end point.
+        // swarmd's name server may be first in the engine's list. The user's servers follow it, or are in an endpoint's options.
         ...(isCreatedOnCluster &&
           host.Dns !== undefined && { Dns: orNull(ownNameServers(networks, asList(host.Dns), labels)) }),
         ...(taskId !== '' && host.DnsOptions !== undefined && { DnsOptions: orNull(ownOptions(host.DnsOptions)) }),

@@ -1,5 +1,5 @@
-// Another node's engine, for transfers that may take any time. They end when the node counts as down, because a machine without power
-// closes no connection.
+// Access to another node's engine, for transfers without a time limit. They end when the node counts as down, because a machine that loses
+// power does not close its connections.
 
 import type { Duplex } from 'node:stream'
 import type { Node } from '../../../api/objects.ts'

@@ -1,5 +1,5 @@
-// Passes on a request that takes over its connection. The client's bytes flow only after the engine has taken over too. Otherwise the
-// engine would read them as further requests, which the authorizer has not seen.
+// Passes on a request that takes over its connection. The client's bytes flow only after the engine has accepted the takeover. Otherwise
+// the engine would read them as further requests, which the authorizer has not seen.
 
 import type { Duplex } from 'node:stream'
 import { CodedError } from '../../../lib/errors.ts'
@@ -33,7 +33,7 @@ export async function passRaw(engine: Engine, request: RawRequest, body: Buffer 
   upstream.pipe(client)
   const head = await responseHead(upstream)
   const status = Number(/^HTTP\/1\.[01] (\d{3})/.exec(head)?.[1] ?? BAD_GATEWAY)
-  // Without `Upgrade`, an engine takes over with a response that has no end.
+  // Without `Upgrade`, an engine accepts the takeover with a 200 response that has neither a length nor a transfer encoding.
   const hasTakenOver = status === 101 || (status === 200 && !/^(?:content-length|transfer-encoding):/im.test(head))
   // An engine that accepts a request may answer before it has read the body.
   if (body === undefined ? status >= 300 : !hasTakenOver) dropInput(client, upstream)
@@ -63,13 +63,13 @@ function closeTogether(client: Duplex, upstream: Duplex): void {
     side.on('close', () => other.end(() => other.destroy()))
   }
   client.on('error', () => upstream.destroy())
-  // A socket fails also if a command ends before it has read its input. Only a tunnel's own errors mean that output is lost.
+  // A socket also fails if a command exits before it has read its input. Only errors of the tunnel itself mean that output is lost.
   upstream.on('error', (error) =>
     client.destroy(error instanceof CodedError && !upstream.readableEnded ? outputLost() : undefined),
   )
 }
 
-/** Watches the data until the response's headers are complete. '' if they never are. */
+/** Resolves with the response's headers as soon as they are complete, or with '' if they never are. */
 function responseHead(upstream: Duplex): Promise<string> {
   return new Promise((resolve) => {
     let seen = ''

@@ -75,7 +75,7 @@ export function plainContainerRoutes(server: Server): readonly Route[] {
 const NOT_USER_DEFINED: ReadonlySet<string> = new Set(['', 'default', 'bridge', 'host', 'none'])
 const ENGINES_OWN: ReadonlySet<string> = new Set(['bridge', 'host', 'none'])
 const NAME_ATTEMPTS = 5
-/** Engines of this API version (28) start a container's program only after swarmd-net has taken over 127.0.0.11. */
+/** From this API version (Engine 28) on, the engine starts a container's program only after swarmd-net has taken over 127.0.0.11. */
 const WAITS_FOR_RESOLVER_MINOR = 48
 
 function isUserDefined(mode: string): boolean {
@@ -108,8 +108,8 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
     const [anyPart = ''] = settings.keys()
     const modePart = [...settings.keys()].find((part) => grantedAs(granted, part)?.term === mode)
     const first = modePart ?? (settings.has(mode) ? mode : anyPart)
-    // The engine's list of name servers cannot change later, and swarmd's is out of reach for a container that has left the cluster's
-    // networks. So it is listed only where the first queries need it, and the user's servers follow it, or else the engine's.
+    // A container's list of name servers cannot change, and swarmd's server is unreachable once the container has left the cluster's
+    // networks. So it is listed only if the container's first queries need it. The user's servers follow it, or else the engine's.
     const needsOurs = own.length === 0 && (await server.engine.limits()).newestMinor < WAITS_FOR_RESOLVER_MINOR
     const users = asList(host.Dns)
     const later = needsOurs && users.length === 0 ? asSpares(await spares.current()) : users
@@ -159,7 +159,7 @@ async function connect(server: Server, egress: ContainerEgress, call: Call): Pro
   else await passThrough(server.engine, call.request, call.response, call.body)
 }
 
-/** The engine starts a container that has left all networks on the one that it was created with. There it needs an address again. */
+/** If a container has left all networks, the engine starts it on the network that it was created with, where it needs an address again. */
 async function start(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
   const container = attachments && (await inspectContainer(server, call.id))
@@ -171,13 +171,13 @@ async function start(server: Server, egress: ContainerEgress, call: Call): Promi
   const answer = rejoins ? await connectToCluster(server, egress, mode, { Container: call.id }) : undefined
   if (answer && answer.status !== 200) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
-  // The names of the container resolve since `prepareStart`, and the engine has no event for a start that fails.
+  // `prepareStart` has registered the container's DNS names. A failed start causes no engine event, so `tidy` must remove them.
   if (call.response.statusCode < 400) return
   void attachments?.tidy()
   server.clock.setTimer(START_MS, () => void server.cluster.attachments()?.tidy())
 }
 
-/** undefined: the cluster has no such network, or the engine no such container */
+/** undefined if the cluster has no such network, or the engine has no such container */
 async function connectToCluster(
   server: Server,
   egress: ContainerEgress,
@@ -220,7 +220,7 @@ async function connectToCluster(
     }
     return isWhole
   })
-  // The engine has no event for a container that does not run, whose names must not resolve.
+  // The engine sends no event if the container is not running, so `tidy` must remove the container's DNS names.
   if (asObject(container?.State).Running !== true) void attachments.tidy()
   return answer
 }

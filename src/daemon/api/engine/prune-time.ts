@@ -12,7 +12,7 @@ const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{
  */
 export function parsePruneTime(text: string, nowMs: number): number {
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000
-  // The engine gets the same filter, and knows no days.
+  // Days are refused, because the engine gets the same filter and does not support them.
   const agoMs = hasDays(text) ? undefined : durationMs(text)
   if (agoMs !== undefined) return nowMs - agoMs
   const timeMs = DATE.test(text) ? parseTime(text) : Number.NaN

@@ -10,7 +10,7 @@ import type { ServerContext } from '../server-context.ts'
 
 /** The second file has the servers behind systemd-resolved's stub. */
 const RESOLVER_FILES = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf']
-/** A search reads the machine's list of processes, and makes the engine start programs. */
+/** The result is cached this long, because a lookup reads the machine's process list and makes the engine start programs. */
 const FRESH_MS = 60_000
 
 export class SpareNameServers {
@@ -21,7 +21,7 @@ export class SpareNameServers {
     this.#server = server
   }
 
-  /** Without loopback addresses, which would mean the container itself. */
+  /** Omits loopback addresses, which would point to the container itself. */
   async current(): Promise<readonly string[]> {
     const { engine, clock } = this.#server
     if (this.#known && clock.nowMs() - this.#known.readMs < FRESH_MS) return this.#known.servers

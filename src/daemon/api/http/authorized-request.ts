@@ -1,4 +1,4 @@
-// A request that the authorizer has let in.
+// A request that the authorizer has admitted.
 
 import type { Duplex } from 'node:stream'
 import type { Caller } from '../../../api/rbac/caller.ts'
@@ -10,13 +10,13 @@ import type { RequestName } from './request-name.ts'
 import type { Route } from './router.ts'
 
 export interface AuthorizedRequest extends IncomingRequest, NamedRequest {
-  /** the caller's rights when he was let in */
+  /** the caller's rights when the request was admitted */
   readonly rights: Rights
   /** This node's state as the caller may see and change it. It may change at any time, so read it again after each `await`. */
   readonly state: () => ClusterState
-  /** Throws if the caller has lost one of these rights since. Call it after a wait that the client can prolong. */
+  /** Throws if the caller has since lost one of these rights. Call it after any wait whose length the client controls. */
   readonly confirm: () => void
-  /** Runs `check` now, and as a part of `confirm` for as long as the request is open. The request ends when it throws. */
+  /** Runs `check` now, and again in each `confirm` while the request is open. The request ends when `check` throws. */
   readonly require: (check: () => void) => void
   readonly trail: RequestTrail
 }
@@ -34,7 +34,7 @@ export interface RequestTrail {
 
 export interface NamedRequest {
   readonly name: RequestName
-  /** the value of `{id}`, decoded; '' if the row has none */
+  /** the value of `{id}`, decoded; '' if the path has no `{id}` */
   readonly id: string
   /** undefined if swarmd does not answer the request itself */
   readonly route: Route | undefined
@@ -50,11 +50,11 @@ export interface Origin {
 }
 
 export interface IncomingRequest extends Origin {
-  /** Whether a manager has named the caller. One that is older than roles does not. */
+  /** Whether the forwarding manager has sent the caller's identity. A manager whose version predates roles does not send it. */
   readonly isNamed: boolean
   readonly method: string
   readonly target: Target
 }
 
-/** `forwarded` and `tunnel`: the request has passed the authorizer of a manager before, and comes from there. */
+/** `forwarded` and `tunnel`: the request comes from a manager, whose authorizer has already admitted it. */
 export type Via = 'client' | 'forwarded' | 'tunnel'

@@ -72,14 +72,14 @@ export class Call implements Target {
     this.id = authorized.id
     this.body = body
     this.forwarded = forwarded
-    // Only managers bring these ids along: clients cannot choose them.
+    // These headers are read only from forwarded requests, so that clients cannot choose the ids.
     this.objectId = (forwarded ? idHeader(request, OBJECT_ID_HEADER) : undefined) ?? random.id()
     this.removal = { id: forwarded ? idHeader(request, REMOVAL_HEADER) : undefined }
   }
 
   /**
-   * Aborts when the client goes away. It is made at its first use, because that is slow, and most writes never use it.
-   * An object literal must not have this getter: V8 would keep each request alive until its next full garbage collection.
+   * Aborts when the client goes away. Created on first use, because creating a signal is slow and most writes never use it. An object
+   * literal must not have this getter: V8 would keep each request alive until its next full garbage collection.
    */
   get signal(): AbortSignal {
     this.#signal ??= clientGone(this.response)
@@ -149,7 +149,7 @@ export function readBody(request: IncomingMessage, maxBytes = MAX_BODY_BYTES): P
     })
     request.on('error', reject)
     request.on('close', () => {
-      // Every request closes, and an error's stack trace is too costly to make for nothing.
+      // `close` fires for every request, so the error is created only if it is needed: its stack trace is expensive.
       if (!request.readableEnded) reject(new Error('the client closed the connection before its request was complete'))
     })
   })
@@ -211,7 +211,6 @@ export function sendText(call: Pick<Call, 'response'>, status: number, type: str
   call.response.end(text)
 }
 
-/** @param json already encoded */
 export function sendJsonText(call: Pick<Call, 'response'>, status: number, json: string): void {
   sendText(call, status, 'application/json', `${json}\n`)
 }
@@ -280,7 +279,7 @@ export async function writeChunk(call: Pick<Call, 'response' | 'signal'>, chunk:
   }
 }
 
-/** Closes the connection after all that is written, but without the end of the response, so that every client sees a failure. */
+/** Flushes what was written and closes the connection without ending the response, so that every client sees a failure. */
 export function breakOff(response: ServerResponse): void {
   if (response.destroyed) return
   response.write('', () => response.destroy())

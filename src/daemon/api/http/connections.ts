@@ -16,15 +16,15 @@ export interface ConnectionGuard {
    */
   credentials(): TlsOptions | undefined
   /**
-   * Resolves with who the client is. Rejects if he may not use the API; the client receives the error's message.
-   * The audit log takes `rule` and `user` from the error's details.
+   * Resolves with the client's identity. Rejects if the client may not use the API; the client receives the error's message. The audit log
+   * takes `rule` and `user` from the error's details.
    */
   admit(socket: TLSSocket): Promise<Identity>
 }
 
 /**
  * `clusterView`: clients of this socket see the containers of all nodes.
- * `identity`: who all clients of the unix socket are; by default the machine itself.
+ * `identity`: the identity of all clients of the unix socket; by default the machine itself.
  * `groupId`: the group that may use the unix socket besides root (mode 0660).
  */
 export type ListenAddress = { readonly clusterView?: boolean } & (
@@ -68,7 +68,7 @@ export class Listeners {
   readonly #servers: { readonly server: Server; readonly address: ListenAddress }[] = []
   readonly #sockets = new Set<Socket>()
 
-  /** @param refused hears of each client that a guard has turned away */
+  /** @param refused called for each client that a guard has refused */
   constructor(accept: Accept, refused: Refused = () => {}) {
     this.#accept = accept
     this.#refused = refused
@@ -118,13 +118,12 @@ export class Listeners {
     return typeof bound === 'object' && bound !== null ? bound.port : undefined
   }
 
-  /** Stops listening on one unix socket. Its connections end with their clients. */
+  /** Stops listening on one unix socket. Its open connections stay until their clients close them. */
   stop(path: string): void {
     const at = this.#servers.findIndex(({ address }) => address.kind === 'unix' && address.path === path)
     if (at >= 0) this.#servers.splice(at, 1)[0]?.server.close()
   }
 
-  /** Stops listening and drops every connection. */
   async close(): Promise<void> {
     const closing = this.#servers.splice(0).map(async ({ server }) => {
       const closed = once(server, 'close')
@@ -136,7 +135,7 @@ export class Listeners {
   }
 }
 
-/** Whoever reaches these sockets is an admin. A certificate from files only gives him a name. */
+/** Every client of these sockets is an admin. With TLS from certificate files, the client's certificate only supplies a name. */
 function unguardedIdentity(socket: Socket, address: ListenAddress): Identity {
   if (address.kind === 'unix') return address.identity ?? { kind: 'machine', name: 'local' }
   const name: unknown = socket instanceof TLSSocket && socket.authorized && socket.getPeerCertificate().subject?.CN

@@ -11,7 +11,7 @@ export interface EventFormat {
 const JSON_LINES = 'application/jsonl'
 /** RFC 7464: each event begins with a record separator. */
 const JSON_SEQUENCE = 'application/json-seq'
-/** Of types that a client likes equally, Docker takes the first of these. */
+/** If a client accepts several types with the same weight, Docker takes the first in this list. */
 const OFFERED = [JSON_LINES, 'application/x-ndjson', JSON_SEQUENCE]
 
 export function eventFormat({ headers }: Pick<IncomingMessage, 'headers'>, minor: number): EventFormat {
@@ -24,7 +24,7 @@ export function eventFormat({ headers }: Pick<IncomingMessage, 'headers'>, minor
   }
 }
 
-/** `application/jsonl; q=0.5` as its type and weight */
+/** Parses an entry such as `application/jsonl; q=0.5` into its type and weight. */
 function weighted(entry: string): readonly [string, number] {
   const [type = '', ...parameters] = entry.split(';').map((part) => part.trim())
   return [type, Number(parameters.find((parameter) => parameter.startsWith('q='))?.slice(2) ?? 1)]

@@ -40,7 +40,7 @@ export function forward(
     const meant = meantBy(cluster, call)
     // A client must not set this header, so its value is dropped.
     const { [REMOVAL_HEADER]: _, ...headers } = endToEndHeaders(call.request.headers)
-    // An older leader refuses newer versions, and they change none of the answers that a leader gives.
+    // An older leader refuses newer API versions. Lowering the version is safe, because a leader's answers are the same in newer ones.
     const { path, search } = parseTarget(url)
     const version = versionPrefix(Math.min(call.version, PEER_MINOR))
     const outgoing = cluster.requestLeader(leader, {
@@ -102,7 +102,7 @@ export function forward(
         resolve('retry')
         return
       }
-      // A followed log may be silent for long, so only a new leader shows that its sender is cut off.
+      // A followed log may be silent for a long time, so it has no deadline. It is given up only when there is a new leader.
       if (flagParameter(call, 'follow')) {
         deadlineMs = Infinity
         timer = clock.setTimer(LOOK_MS, look)

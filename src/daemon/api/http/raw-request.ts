@@ -15,7 +15,7 @@ export interface RawRequest {
   readonly url: string
   /** a list, because a build session repeats headers that must not be joined */
   readonly headers: readonly Header[]
-  /** Its next bytes are those after the headers. */
+  /** positioned at the first byte after the headers */
   readonly client: Duplex
   /** set if Node's HTTP server has parsed the request: some versions of Node deliver the body there */
   readonly message?: IncomingMessage
@@ -93,7 +93,7 @@ function readBytes(client: Duplex, count: number): Promise<Buffer> {
 export function refuseRaw(client: Duplex, error: unknown): void {
   const status = httpStatus(error)
   const message = `${JSON.stringify({ message: shortMessage(errorMessage(error)) })}\n`
-  // The connection closes only when the client's end has been read, which waits behind all that he has sent.
+  // Unread input must be discarded, because the connection closes only after all of the client's data has been read.
   client.resume()
   client.end(
     `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(message)}\r\nConnection: close\r\n\r\n${message}`,

@@ -1,4 +1,4 @@
-// What a request asks for, in the words of roles and of the audit log.
+// Describes a request by its action and object, as roles and the audit log use them.
 
 import type { Action } from '../../../api/rbac/rights.ts'
 
@@ -29,12 +29,12 @@ export interface RequestName {
   readonly method: string
   /** without version; `{id}` stands for the object */
   readonly path: string
-  /** The authorizer refuses a caller who may not do this. Rules for single objects come on top. */
+  /** The authorizer refuses a caller whose role lacks this action. Rules for individual objects apply in addition. */
   readonly action: Action
   readonly object: RequestObject
   /**
    * Whether the audit log records the request even if it changes nothing in the store. The default is true unless the request only reads.
-   * Set it for a GET that hands out keys or data, and clear it for a POST that only asks.
+   * Set it for a GET that returns keys or data, and clear it for a POST that only reads.
    */
   readonly recorded?: boolean
 }

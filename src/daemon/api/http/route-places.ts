@@ -1,4 +1,4 @@
-// Runs a route's handler in its place: on a manager whose state is current, or on the leader. Requests wait out an election.
+// Runs a route's handler where the route says: on a manager whose state is current, or on the leader. During an election, requests wait.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { errorCode } from '../../../lib/errors.ts'
@@ -59,7 +59,7 @@ export class RoutePlaces {
       call.authorized.confirm()
       if (manager.leader === undefined) return 'retry'
       requireKnownSettings(manager.view, call)
-      // An older leader keeps no records.
+      // A leader that predates rbac writes no audit records.
       const leaderRecords = hasFeature(manager.view.cluster(), 'rbac')
       const result = await forward(cluster, clock, manager.leader, call, url)
       if (result === 'answered' && leaderRecords) call.authorized.trail.leftToLeader()

@@ -29,7 +29,7 @@ export interface NodeAnswer {
 export class ClusterEngines {
   readonly #cluster: Pick<StreamAccess, 'dialNode'>
   readonly #clock: Clock
-  /** By node id. They are kept, because each remembers the API versions of its node. */
+  /** By node id. They are cached, because each remembers which API versions its node supports. */
   readonly #engines = new Map<string, Engine>()
 
   constructor(cluster: Pick<StreamAccess, 'dialNode'>, clock: Clock) {
@@ -47,7 +47,10 @@ export class ClusterEngines {
     return engine
   }
 
-  /** Sends a GET request to all these nodes. @param path with the API version; a node that lacks it gets its newest */
+  /**
+   * Sends a GET request to all these nodes.
+   * @param path includes the API version; a node that lacks this version is asked in its newest version
+   */
   async ask(nodes: readonly Node[], path: string, withinMs = ANSWER_MS): Promise<readonly NodeAnswer[]> {
     return await Promise.all(
       nodes.map(async (node) => {

@@ -106,7 +106,6 @@ interface Following {
   readonly end: () => void
 }
 
-/** One event stream to each ready node. */
 class NodeStreams {
   readonly #context: ClusterEventsContext
   readonly #following: Following

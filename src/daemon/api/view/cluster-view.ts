@@ -1,5 +1,5 @@
-// The cluster's view: a client sees the containers, images, volumes and events of all nodes, and swarmd sends a request about one object to
-// the node that has it. This manager stores nothing about these objects, except on which node each exec was created.
+// The cluster-wide view: a client sees the containers, images, volumes and events of all nodes, and swarmd sends a request about one object
+// to the node that has it. This manager stores nothing about these objects, except on which node each exec was created.
 //
 // A client asks for this view with the header `X-Swarmd-View: cluster` (the docker CLI sends it if config.json has it under HttpHeaders),
 // or by connecting to cluster.sock beside swarmd's own socket. All other clients see only this machine's containers, as with Docker.
@@ -71,7 +71,7 @@ export class ClusterView {
     this.#engines = options.engines
   }
 
-  /** Whether the answer to this request is different in the cluster's view. */
+  /** Whether the answer to this request is different in the cluster-wide view. */
   concerns({ method, target: { path }, state }: AuthorizedRequest): boolean {
     // Only managers know the other nodes, so /info on any other machine describes that machine alone.
     if (path === '/info' && state().kind !== 'manager') return false
@@ -297,7 +297,7 @@ export function findTask(view: StoreView, reference: string): Task | undefined {
   if (running.length === 0) {
     throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
   }
-  // Tasks overlap while one stops, and in a slot during a start-first update.
+  // Several tasks can run at once: while an old one stops, and in the same slot during a start-first update.
   const live = running.some(isLive) ? running.filter(isLive) : running
   const latest = slotsOf(live, live[0]?.slot === 0).flatMap(({ tasks }) => newest(tasks) ?? [])
   return only(latest, reference)

@@ -1,5 +1,5 @@
-// All that a restricted caller gets from engines: logs, stats and exec of the containers that the store names as his tasks, on any node.
-// Each request for an engine is built here from decoded values, so no header, parameter or byte of his own request arrives there.
+// Serves the only engine requests that a restricted caller may send: logs, stats and exec for the caller's own tasks, on any node. Each
+// request is rebuilt from decoded values, so that no header, parameter or byte of the caller's request reaches the engine.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Task, taskName } from '../../../api/objects.ts'
@@ -65,7 +65,7 @@ const LOG_PARAMETERS = ['stdout', 'stderr', 'follow', 'since', 'until', 'timesta
 export class OwnTasks {
   readonly #engines: ClusterEngines
   readonly #clock: Clock
-  /** By the id of the exec. Only its creator reaches an exec, because another's, an admin's above all, may have other rights. */
+  /** By exec id. Only its creator may use an exec, because an exec of another user, such as an admin, may have more privileges. */
   readonly #execs = new RecentMap<string, { readonly taskId: string; readonly creator: string }>(EXECS_KEPT)
 
   constructor(engines: ClusterEngines, clock: Clock) {
@@ -155,7 +155,7 @@ export class OwnTasks {
     authorized.trail.concerns('container', containerIdOf(task))
     authorized.require(() => {
       const { view } = requireManager(authorized.state())
-      // The last lines of a task may still be on their way when the task has left the store.
+      // The stream continues if the task was deleted from the store, because its last lines may not have arrived yet.
       const isGone = wholeView(view).get('task', task.id) === undefined
       if (!isGone && !view.get('task', task.id)) throw noSuchContainer(taskName(task))
       if (authorized.name.action === 'exec') requireConfined(wholeView(view), task)

@@ -130,7 +130,7 @@ function networksOf(view: StoreView, { attachments }: Task): JsonObject {
   return Object.fromEntries(named)
 }
 
-/** An engine takes a regular expression. Only `^` and `$` count here, because a user's expression could keep a manager busy for hours. */
+/** The engine accepts a regular expression. Only `^` and `$` are supported here, because an expression could block a manager for hours. */
 function hasName(task: Task, wanted: string): boolean {
   return `^/${taskName(task)}$`.includes(wanted.replace(/^\^\/?/, '^/'))
 }

@@ -1,5 +1,5 @@
 // The requests of `stack deploy --build`, below `/swarmd/stacks/{name}/images`. swarmctl offers an image, uploads the layers that this
-// manager lacks, and lets the manager push it to the nodes. A deployer uses no image and no layer that another stack has brought.
+// manager lacks, and lets the manager push it to the nodes. A deployer cannot use images or layers that were uploaded for another stack.
 
 import { LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
 import { type BuiltImage, builtPrefix, parseBuiltImage, variantNames } from '../../../../api/images/built-image.ts'
@@ -70,7 +70,7 @@ async function offer(server: Server, call: Call): Promise<void> {
   if (fits(await engineImage(server.engine, name), promised)) return answer(true)
   const others: EngineImage[] = []
   for await (const image of usableImages(server, call)) {
-    // This engine has built the image, or another service has the same one.
+    // The engine already has the image, because it built the image or another service uses the same one.
     if (fits(image, promised)) {
       await tagImage(server.engine, image.id, name)
       return answer(true)
@@ -92,14 +92,14 @@ async function load(server: Server, call: Call): Promise<void> {
   const [id = ''] = await loadImage(server.engine, archive).catch((error: unknown) => {
     throw errorCode(error) === NOT_LOADED ? new CodedError('CONFLICT', errorMessage(error)) : error
   })
-  // The engine's reading of the configuration counts: Go finds a field in any spelling of its name.
+  // The image is checked as the engine has parsed it, because Go matches the names of JSON fields in any letter case.
   const loaded = id === '' ? undefined : await engineImage(server.engine, id)
   if (!fits(loaded, promised)) throw new CodedError('CONFLICT', `the engine did not make ${name} of the upload`)
   await tagImage(server.engine, loaded.id, name)
   sendEmpty(call, 204)
 }
 
-/** Nodes that are down, drained or of another platform are left out. They ask for the image if they ever get a task of it. */
+/** Skips nodes that are down, drained or of another platform. Such a node requests the image when it gets a task that needs it. */
 async function push(server: Server, call: Call, { view }: ManagerState): Promise<void> {
   const { name, built } = namedImage(call)
   const sources = await Promise.all(

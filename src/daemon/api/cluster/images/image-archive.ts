@@ -1,5 +1,5 @@
-// Makes a `docker save` archive into one for a certain node: with the node's platform, and without the layers that it has. The classic
-// store reads manifest.json and skips the layers that it has. containerd's store does that only for an archive with an index.json.
+// Rewrites a `docker save` archive for one node: it keeps the node's platform, and omits the layers that the node has. The classic store
+// reads manifest.json and skips the layers that it has. containerd's store does that only for an archive with an index.json.
 
 import { createHash } from 'node:crypto'
 import { PassThrough, type Readable } from 'node:stream'
@@ -9,10 +9,10 @@ import { blobPath, type ImageContents, type ImageVariant } from './image-content
 const OCI = 'application/vnd.oci.image'
 
 export interface ArchivePlan {
-  /** the files that are left out; in a bare archive, the only ones that pass */
+  /** the files to omit or, if `isBare` is set, the only files to keep */
   readonly paths: readonly string[]
   readonly isBare: boolean
-  /** texts by path, which replace files of the same path */
+  /** file contents by path; they replace the archive's files at these paths */
   readonly added: ReadonlyMap<string, string>
   /** the number of layers that are sent */
   readonly layers: number
@@ -31,7 +31,7 @@ export function planArchive(contents: ImageContents, variant: ImageVariant, comm
   }
 }
 
-/** As `planArchive`, but only configuration and layers pass. The other files of an archive can give names to any image. */
+/** Like `planArchive`, but keeps only the configuration and the layers, because an archive's other files can tag any image. */
 export function planBareArchive(variant: ImageVariant, common: number): ArchivePlan {
   const paths = variant.layerFiles.map(({ path }) => path)
   const digests = paths.map(
@@ -45,7 +45,7 @@ export function planBareArchive(variant: ImageVariant, common: number): ArchiveP
   }
 }
 
-/** Without a name: the image gets it when it is known to be complete. */
+/** The manifest has no tag: the image is tagged later, when it is known to be complete. */
 export function manifestFile({ configFile, layerFiles }: ImageVariant): readonly [string, string] {
   const Layers = layerFiles.map(({ path }) => path)
   return ['manifest.json', JSON.stringify([{ Config: configFile.path, RepoTags: null, Layers }])]
@@ -84,11 +84,11 @@ export function rewriteArchive(archive: Readable, { paths, isBare, added }: Omit
   const isOmitted = (path: string): boolean => paths.includes(path) !== isBare
   const entries = extract()
   const rest = pack()
-  // A stream of tar-stream does not remember an error, so the caller would have to listen from the first moment to the last.
+  // A tar-stream stream does not remember an error, so without this wrapper the caller would need an error listener at all times.
   const result = rest.pipe(new PassThrough()).on('error', () => {})
   const fail = (error: Error): void => void result.destroy(error)
   entries.on('entry', (header, body, next) => {
-    // manifest.json names the files themselves, and a link to an omitted layer would fail the load.
+    // Symbolic links are dropped: manifest.json names the real files, and a link to an omitted layer would make the load fail.
     if (header.type === 'symlink' || isOmitted(header.name) || added.has(header.name)) {
       body.on('end', next)
       body.resume()

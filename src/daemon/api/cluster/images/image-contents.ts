@@ -45,7 +45,7 @@ export async function imageContents(archive: Readable, id: string): Promise<Imag
   return contentsOf(await listFiles(archive), id)
 }
 
-/** What `listedContents` needs to know of an archive, so that the archive can stay on its node. */
+/** Serializes an archive's listing for `listedContents`, so that the archive itself need not be sent to another node. */
 export async function listingText(archive: Readable): Promise<string> {
   const { sizes, links, documents } = await listFiles(archive)
   return JSON.stringify([[...sizes], [...links], [...documents]])

@@ -1,5 +1,5 @@
-// Copies an image from one engine to another, without the layers that the other has. The image gets its name there only when it is
-// complete, and the same as the original.
+// Copies an image from one engine to another, without the layers that the other has. The copy is tagged only when it is complete and
+// matches the original.
 
 import { parseBuiltImage } from '../../../../api/images/built-image.ts'
 import { fingerprint, type ImageContent } from '../../../../api/images/image-content.ts'
@@ -17,7 +17,7 @@ export interface ImageSource {
   readonly image: EngineImage
   /** the name that the copy gets */
   readonly name: string
-  /** Only configuration and layers may pass, because the sender is not trusted. A built image always travels like this. */
+  /** Send only the configuration and the layers, because the sender is not trusted. Built images are always sent this way. */
   readonly isBare?: boolean
   /** reads the image at the first call */
   readonly contents: () => Promise<ImageContents>
@@ -40,12 +40,12 @@ export function imageSource(engine: Engine, image: EngineImage, name: string): I
   return { image, name, contents, send }
 }
 
-/** The id, because a build may move the tag between two exports. A digest can reach the node only in the archive. */
+/** Prefers the id, because a build may move the tag between two exports. A name with a digest is kept: only the archive can carry it. */
 export function savedName(image: EngineImage, name: string): string {
   return name.includes('@') ? name : image.id
 }
 
-/** @throws {CodedError} also if the name is that of a built image, and stands for another content */
+/** @throws {CodedError} also if the name belongs to a built image and does not match the image's content */
 export async function copyImage(
   source: ImageSource,
   engine: Engine,
@@ -107,7 +107,7 @@ export async function copyImage(
   say({ State: 'loaded', Layers, Total, Bytes })
 }
 
-/** Otherwise the name is a digest, an id or the beginning of an id. */
+/** Whether the name is a tag, and not a digest, an id or a prefix of an id. */
 function isTag({ image: { id, tags }, name }: ImageSource): boolean {
   if (tags.includes(`${name}:latest`)) return true
   return !name.includes('@') && !name.startsWith('sha256:') && !id.startsWith(`sha256:${name}`)

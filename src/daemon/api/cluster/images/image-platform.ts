@@ -6,7 +6,7 @@ import { CodedError } from '../../../../lib/errors.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { isArchitecture, runsArchitecture } from '../../../../manager/tasks/architecture.ts'
 
-/** Whether the image is made for the node's own processor. What the image or the node does not state counts as fitting. */
+/** Whether the image is built for the node's own processor. A field that the image or the node leaves empty counts as a match. */
 export function isNative(image: ImageContent, node: Platform): boolean {
   return fits(image, node, isArchitecture)
 }
@@ -15,9 +15,9 @@ export function canRun(image: ImageContent, node: Platform): boolean {
   return fits(image, node, runsArchitecture)
 }
 
-/** @throws {CodedError} if the node can run none of them */
+/** @throws {CodedError} if the node can run none of the variants */
 export function variantFor<T extends ImageContent>(variants: readonly T[], node: Platform): T {
-  // Engines take the highest version of 32-bit Arm that the processor has.
+  // Engines choose the highest version of 32-bit Arm that the processor supports.
   const sorted = variants.toSorted((one, other) => compareText(other.architecture, one.architecture))
   const found = sorted.find((one) => isNative(one, node)) ?? sorted.find((one) => canRun(one, node))
   if (found) return found

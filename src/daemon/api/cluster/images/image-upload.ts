@@ -1,5 +1,5 @@
-// Makes the upload of a built image into an archive for the engine. The engine believes an archive: it takes the names in it, and skips
-// a layer that it has without reading the file. So only the configuration and checked layers pass, and this code writes all the rest.
+// Converts the upload of a built image into an archive for the engine. The engine trusts an archive: it applies the tags in it, and skips a
+// layer that it has without reading the file. So only the configuration and verified layers are copied; this code writes all other files.
 
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
@@ -18,11 +18,11 @@ import { blobPath, type ImageVariant } from './image-contents.ts'
 import { LayerReader } from './layer-reader.ts'
 
 export interface UploadRules {
-  /** what the image's name promises */
+  /** the fingerprint in the image's name, which the upload must match */
   readonly fingerprint: string
   /** how many of these layers, counted from the lowest, the caller may leave out */
   readonly common: (layers: readonly string[]) => Promise<number>
-  /** Whether a layer may pass whose content cannot be read here. */
+  /** Whether to accept a layer that cannot be unpacked and verified here. */
   readonly isTrusted: boolean
   readonly maxBytes: number
 }
@@ -35,11 +35,11 @@ interface Head {
 
 const DIGEST = /^sha256:[0-9a-f]{64}$/
 
-/** The result fails with a CodedError before its manifests if the upload breaks a rule, so the engine makes no image of it. */
+/** If the upload is invalid, the stream fails with a CodedError before the manifests are written, so the engine creates no image. */
 export function checkedArchive(upload: Readable, rules: UploadRules): Readable {
   async function* archive(): AsyncIterable<Uint8Array> {
     const unzipped = createGunzip()
-    // No pipeline: it would close the caller's connection before he gets the reason.
+    // `pipeline` is not used, because it would close the client's connection before the client gets the error.
     upload.on('error', (error) => unzipped.destroy(error)).pipe(unzipped)
     try {
       yield* tarStream(checkedFiles(tarEntries(limited(unzipped, rules.maxBytes)), rules), 0)

@@ -1,4 +1,4 @@
-// Finds the digests of a layer's file and of its content, while the file passes.
+// Computes the digests of a layer's file and of its unpacked content, while the file is streamed.
 
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -18,7 +18,7 @@ export class LayerReader {
   readonly #maxBytes: number
   readonly #tooLarge: () => Error
 
-  /** @param maxBytes of the unpacked content */
+  /** @param maxBytes limit for the unpacked content */
   constructor(maxBytes: number, tooLarge: () => Error) {
     this.#maxBytes = maxBytes
     this.#tooLarge = tooLarge
@@ -56,7 +56,7 @@ export class LayerReader {
   }
 }
 
-/** The first chunk of the result is long enough to tell the compression, if the file is. */
+/** Joins the first chunks until they are long enough to show the compression's magic number, or the file ends. */
 async function* withWholeMagic(chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   let start: Buffer | undefined = Buffer.alloc(0)
   for await (const chunk of chunks) {

@@ -1,4 +1,4 @@
-// Refuses a rollback to built images that no node has any more. No registry has them, so it would stop tasks and could start none.
+// Refuses a rollback to built images that no node has any more. No registry has them, so the new tasks could not start.
 
 import { parseBuiltImage, variantNames } from '../../../../api/images/built-image.ts'
 import type { Node, Release } from '../../../../api/objects.ts'

@@ -1,5 +1,5 @@
-// `GET /swarmd/routes/logs?of=&status=&since=&tail=&follow=`: the requests of all proxies. The past ones are sorted by
-// time, and new ones follow as they come. The leader answers, because workers are connected to the leader.
+// `GET /swarmd/routes/logs?of=&status=&since=&tail=&follow=`: the access logs of all proxies. Past lines are sorted by time, and new lines
+// follow as they arrive. The leader answers, because workers are connected to the leader.
 
 import { StringDecoder } from 'node:string_decoder'
 import {
@@ -69,7 +69,7 @@ async function relayRequests(
   query: AccessQuery,
 ): Promise<void> {
   const view = wholeView(state.view)
-  // Workers do not know the caller, so they cannot count his last requests unless he names a service.
+  // Workers do not know which services a restricted caller sees, so they can apply `tail` only if the query names a service.
   const isFilteredHere = call.rights.stacks !== undefined && query.service === '' && query.tail !== 0
   const asked = isFilteredHere ? { ...query, tail: undefined } : query
   const logs = new Map<string, ProxyLog>()
@@ -121,7 +121,7 @@ async function lastLines(chunks: AsyncIterable<Buffer>, count: number): Promise<
   return last.join('')
 }
 
-/** The stream of one proxy's task. */
+/** The access log stream of one proxy task. */
 class ProxyLog {
   readonly #call: Reader
   readonly #view: StoreView
@@ -159,7 +159,7 @@ class ProxyLog {
     } catch (error) {
       this.#isOver = true
       await this.#chunks.return?.()
-      // A node that is down may still serve, but ended proxies stay in the task history for long.
+      // An unreachable node is reported only if its proxy may still run, because ended tasks stay in the task history for long.
       if (mayRun(this.#task) || errorCode(error) !== 'NODE_UNREACHABLE')
         this.#problem = errorCode(error) === 'STREAM_UNKNOWN' ? 'its swarmd is too old' : errorMessage(error)
     }

@@ -1,4 +1,4 @@
-// Asks every node for the logs that it keeps of tasks which the store has forgotten: one stream for each node, however many tasks there were.
+// Asks every node for the logs that it keeps of tasks that are no longer in the store. Each node sends one stream for all these tasks.
 
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import { KEPT_STREAM, type KeptQuery, type LogOrigin, type LogSubject } from '../../../../api/logs/kept-logs.ts'
@@ -15,12 +15,12 @@ export interface KeptRequest {
   readonly nodes: readonly Node[]
   readonly subject: LogSubject
   readonly stacks: readonly string[] | undefined
-  /** the tasks that are read one by one */
+  /** the tasks that are still in the store; their logs are read separately */
   readonly stored: readonly Task[]
   readonly options: LogOptions
 }
 
-/** Lines of one task that follow each other. */
+/** Consecutive lines of one task. */
 export interface KeptRun {
   readonly origin: LogOrigin
   readonly frames: readonly Frame[]
@@ -32,9 +32,9 @@ export interface KeptStream {
 }
 
 export interface KeptLogs {
-  /** of the nodes that have such logs */
+  /** one stream for each node that has such logs */
   readonly streams: readonly KeptStream[]
-  /** for each node that may have some and cannot be asked, its name and the reason */
+  /** name and reason for each node that may have such logs and could not be asked */
   readonly missing: readonly string[]
   readonly close: () => Promise<void>
 }
@@ -49,7 +49,7 @@ export function nodeName({ description, id }: Node): string {
   return description.Hostname || id
 }
 
-/** Resolves when every node has said which logs it has, or was silent for too long. */
+/** Resolves when every node has said which logs it has, or has timed out. */
 export async function openKeptLogs(
   { cluster, clock }: { readonly cluster: StreamAccess; readonly clock: Clock },
   { nodes, subject, stacks, stored, options }: KeptRequest,
@@ -99,7 +99,7 @@ export async function openKeptLogs(
   }
 }
 
-/** Each node sends its last `tail` lines. Returns for each how many of them are not among the last of all nodes. */
+/** Each node sends its own last `tail` lines. Returns, for each node, how many of these are not among the last `tail` lines overall. */
 function surplusLines(timesUs: readonly (readonly number[])[], tail = Infinity): readonly number[] {
   const surplus = timesUs.map((own) => own.length)
   const lastOf = (at: number): number => timesUs[at]![surplus[at]! - 1] ?? -Infinity

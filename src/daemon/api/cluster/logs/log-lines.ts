@@ -1,5 +1,4 @@
-// Turns the lines that nodes send into those that one client gets: with the timestamps and details that it asked for, and without what it
-// must not see.
+// Formats the nodes' log lines for one client: adds the timestamps and details that it asked for, and hides what it must not see.
 
 import type { LogOrigin } from '../../../../api/logs/kept-logs.ts'
 import { encodeFrame, type Frame, framesOf, lineStyler, STREAM, timeOfLine } from '../../../../api/logs/log-frames.ts'
@@ -31,17 +30,17 @@ export class LogLines {
     this.#view = wholeView(view)
     this.#isMultiplexed = isMultiplexed
     this.#isMasked = flagParameter(call, 'masked')
-    // A comparison with the plain log would tell which of its words are secrets.
+    // By comparing the masked log with the plain log, a caller could find out which words are secrets.
     if (this.#isMasked && !seesEnvironment(call.rights))
       throw new CodedError('FORBIDDEN', 'masked logs need the role deployer')
   }
 
-  /** What to ask of the nodes. The engine's details can contain environment variables (the log option `env`). */
+  /** The options to send to the nodes. The engine's details can contain environment variables (the log option `env`). */
   asked(options: LogOptions): LogOptions {
     return seesEnvironment(this.#call.rights) ? options : { ...options, details: false }
   }
 
-  /** @throws {Error} if the log must be masked, and cannot */
+  /** @throws {Error} if the log must be masked, and cannot be masked */
   async *ofTask(task: Task, chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly TimedLine[]> {
     const secretIds = (task.spec.ContainerSpec?.Secrets ?? []).map(({ SecretID = '' }) => SecretID)
     const style = this.#styleOf(task.nodeId, { taskId: task.id, serviceId: task.serviceId, secretIds }, {})
@@ -54,7 +53,7 @@ export class LogLines {
     }
   }
 
-  /** @throws {Error} after all other lines, if some must be masked, and cannot */
+  /** @throws {Error} after yielding all other lines, if some lines must be masked and cannot be */
   async *ofKept({ nodeId, read }: KeptStream): AsyncIterable<readonly TimedLine[]> {
     const hasDetails = flagParameter(this.#call, 'details') && seesEnvironment(this.#call.rights)
     const styles = new Map<LogOrigin, Style | undefined>()
@@ -93,7 +92,7 @@ export class LogLines {
     }
   }
 
-  /** The managers store no value of a secret that has a driver. */
+  /** A secret that has a driver cannot be masked, because the managers do not store its value. */
   #maskOf(secretIds: readonly string[] | undefined): SecretMask | undefined {
     const secrets = secretIds?.map((id) => this.#view.get('secret', id))
     if (!secrets || secrets.includes(undefined)) return undefined

@@ -1,5 +1,5 @@
-// Decides whose logs a request asks for. Tasks that the store has forgotten need `kept=1`: the docker CLI looks up the task of each line,
-// and stops at one that it does not find.
+// Decides whose logs a request asks for. Tasks that are no longer in the store are included only with `kept=1`: the docker CLI looks up the
+// task of each line, and stops at one that it does not find.
 
 import type { LogSubject } from '../../../../api/logs/kept-logs.ts'
 import type { Task } from '../../../../api/objects.ts'
@@ -19,7 +19,7 @@ export interface LogSource {
   readonly tty: boolean
   /** what the nodes look for in their kept logs */
   readonly subject?: LogSubject
-  /** the answer if no node has any */
+  /** the error to answer with if no node has kept logs */
   readonly notFound?: CodedError
 }
 

@@ -40,14 +40,14 @@ interface LogProblem {
   readonly hadBegun: boolean
 }
 
-/** Clients drop what they have not read yet when a response breaks off. */
+/** Delay before a response is aborted, because clients then discard what they have not read yet. */
 const LAST_READ_MS = 500
-/** Without `follow`, this many logs are being opened at a time. */
+/** Without `follow`, at most this many logs are opened at a time. */
 const OPENING_MAX = 16
-/** Without `follow`, the logs of this many tasks are sorted together, because each may hold a connection and its buffer. */
+/** Without `follow`, at most this many tasks' logs are merged at a time, because each may hold a connection and its buffer. */
 const SORTED_TASKS_MAX = 500
 const TIMEOUT_MS = 5_000
-/** A followed log does not end, so only its silence shows that its old lines are through. */
+/** A followed log does not end, so a pause of this length is taken as the end of its old lines. */
 const FOLLOW_TIMEOUT_MS = 1_000
 /** A followed log is opened again after these errors, because its node or its engine may return. */
 const TRANSIENT: ReadonlySet<string | undefined> = new Set([
@@ -117,8 +117,8 @@ export async function streamLogs(call: Call, server: Server, state: ManagerState
 }
 
 /**
- * As in Docker, a last frame names the logs that are incomplete. A terminal's log has no such frame, and many clients skip it. So the
- * response also breaks off, unless it only lacks whole logs: dashboards must still show a service that has a task on a lost node.
+ * As in Docker, a last frame names the incomplete logs. A TTY log has no such frame, and many clients ignore it, so the response is also
+ * aborted. Without a TTY, logs that are missing entirely cause no abort: dashboards must still show a service with a task on a lost node.
  */
 async function finish(
   call: Call,
@@ -187,7 +187,7 @@ async function relayLogs(
   const pace = options.follow
     ? { timeoutMs: FOLLOW_TIMEOUT_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
     : { timeoutMs: TIMEOUT_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
-  // The kept logs are the oldest, so they go with the first tasks.
+  // The kept logs are the oldest, so they are merged with the first batch of tasks.
   const unsent = kept.map((stream) => noted('kept logs', stream.nodeId, () => lines.ofKept(stream)))
   const relay = async (tasks: readonly Task[]) => {
     const logs = [...unsent.splice(0), ...tasks.map(logOf)]

@@ -1,16 +1,16 @@
-// Joins the logs of several tasks in the order of their timestamps. A line is passed on when no log can bring an earlier one any more, so
-// only a little of each log is in memory. A log that stays silent does not hold the others back for long.
+// Joins the logs of several tasks in the order of their timestamps. A line is sent as soon as no log can still deliver an earlier line, so
+// little of each log is in memory. A silent log delays the others only until a timeout.
 
 import type { Clock } from '../../../../lib/time/clock.ts'
 import { Limiter } from '../../../../worker/docker/limiter.ts'
 
 export interface TimedLine {
-  /** microseconds since 1970; NaN: the line stays behind the one before it */
+  /** microseconds since 1970; NaN: the line is sorted directly after the previous line of its log */
   readonly timeUs: number
   readonly bytes: Buffer
 }
 
-/** Opens a log, which ends without an error. */
+/** Opens a log. The returned iterable must not throw. */
 export type Log = () => AsyncIterable<readonly TimedLine[]>
 
 export interface MergeOptions {
@@ -19,11 +19,11 @@ export interface MergeOptions {
   readonly timeoutMs: number
   /** how many logs are being opened at a time */
   readonly openingMax: number
-  /** Nothing waits for a log that has reached this time, so that new lines appear at once. */
+  /** The merge does not wait for a log that has reached this time, so that new lines appear at once. */
   readonly liveFromUs: number
 }
 
-/** A log is not read further while this much of it waits. Shorter logs end, and so free their connections, before their turn. */
+/** Reading of a log pauses while this many of its bytes are buffered. A shorter log is read to its end, which frees its connection. */
 const WAITING_BYTES_MAX = 64 * 1024
 
 interface Lane {
@@ -41,7 +41,7 @@ export function mergeLogs(logs: readonly Log[], options: MergeOptions): AsyncIte
 class Merge {
   readonly #options: MergeOptions
   readonly #opening: Limiter
-  /** logs that may still bring an earlier line than the others have */
+  /** logs that may still deliver an earlier line than those already buffered */
   readonly #awaited = new Set<Lane>()
   readonly #filled = new Set<Lane>()
   #reading = 0

@@ -1,4 +1,4 @@
-// Stops a followed log when its manager loses the lead. The workers then connect to another manager, so the log would stay silent.
+// Stops a followed log when its manager loses leadership. The workers then connect to another manager, so the log would stay silent.
 
 import { Scope } from '../../../../lib/async/scope.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
@@ -11,7 +11,7 @@ export type LogOutput = Pick<Call, 'response' | 'signal'>
 export const LEAD_LOST = 'the manager that sent this log is no longer the leader: run the command again'
 const LOOK_MS = 250
 
-/** @returns false if `send` was stopped, because the lead is lost */
+/** @returns false if `send` was stopped, because this manager lost leadership */
 export async function whileLeading(
   { cluster, clock }: { readonly cluster: Pick<StateAccess, 'state'>; readonly clock: Clock },
   call: LogOutput,

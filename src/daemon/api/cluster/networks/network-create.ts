@@ -33,7 +33,7 @@ export async function createNetworkRoute(server: ServerContext, call: Call): Pro
   })
 }
 
-/** The same checks for a network that comes with a release. @throws {CodedError} */
+/** Runs the same checks for a network that is part of a release. @throws {CodedError} */
 export async function checkReleasedNetwork(server: ServerContext, call: Call, body: NetworkCreateBody): Promise<void> {
   try {
     requireRole(call, body)
@@ -68,7 +68,7 @@ async function checkDriver(server: ServerContext, call: Call, driver: string, of
   }
   if (BUILT_IN.has(driver) || call.state().kind === 'inactive') return
   const plugin = await networkPlugin(driver, { ...server, places: server.pluginPlaces }, call.signal)
-  // The engine is in no Swarm, so it would create a network that only seems to span the nodes.
+  // The engine is not in swarm mode, so it would create a network that looks cluster-wide but is not.
   if (plugin?.isGlobal) {
     const kind = plugin.isManaged ? 'global' : 'legacy'
     throw invalidArgument(`${kind} plugin ${driver} of type NetworkDriver is not supported in swarm mode`)
@@ -79,7 +79,7 @@ async function checkDriver(server: ServerContext, call: Call, driver: string, of
 async function createOnEngine(server: ServerContext, call: Call, name: string): Promise<void> {
   const state = await managerState(server, call)
   if (state?.view.byName('network', name) !== undefined) throw nameTaken(name)
-  // The part of a removed cluster network may still have the name.
+  // This node's part of a removed cluster network may still have the name.
   const left = state && networkPartOf((await localNetwork(server, call, name)) ?? {})
   if (left?.name === name && !left.hidden) await server.parts.remove(left)
   await passThrough(server.engine, call.request, call.response, call.body)

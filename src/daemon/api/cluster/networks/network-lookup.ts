@@ -1,4 +1,4 @@
-// The two places in which a request finds a network: the manager's state and this node's engine. Either may be missing.
+// Looks up a network in the manager's state and this node's engine. Either may be missing.
 
 import { errorCode } from '../../../../lib/errors.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'

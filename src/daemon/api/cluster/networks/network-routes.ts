@@ -214,7 +214,7 @@ async function inspect(server: Server, call: Call): Promise<void> {
     return
   }
   const part = local && networkPartOf(local)
-  // A part outlives its network for a while. Compose would take it for the network, and not create a new one.
+  // This node's part of a removed network remains for a while. If it were shown, Compose would not create the network again.
   if (part !== undefined && call.state().kind === 'manager') throw noSuchNetwork(call.id)
   if (part !== undefined) {
     const records = server.cluster.records()
@@ -307,7 +307,7 @@ async function remove(server: Server, call: Call): Promise<void> {
   await server.onLeader(
     call,
     async (leader) => {
-      // Attachments belong to plain containers, which are an admin's.
+      // Attachments belong to plain containers, which only admins manage.
       const stopped = call.rights.role === 'admin' ? await stoppedAttachments(server, leader.view, [id]) : undefined
       await removeNetwork(controlOf(server, leader, call), id, stopped)
       sendEmpty(call, 204)

@@ -1,4 +1,4 @@
-// GET /networks and /networks/{id} for a restricted caller: the cluster's networks that he sees, and nothing of an engine.
+// GET /networks and /networks/{id} for a restricted caller: only the cluster networks that the caller may see, none of the engine's.
 
 import { isNodeLocal } from '../../../../api/node-local-network.ts'
 import { sees } from '../../../../api/rbac/rights.ts'
@@ -40,7 +40,7 @@ export async function inspectScopedNetwork(server: ServerContext, call: Call): P
   const network = scope === 'local' ? undefined : findOptional(view, 'network', id)
   if (network) {
     const isOverlay = !isNodeLocal(network)
-    // The free addresses depend on everybody's tasks, so only the network's own stack sees them.
+    // The number of free addresses depends on the tasks of all stacks, so only callers with the network's own stack see it.
     const hasStatus = isOverlay && call.version >= 52 && sees(call.rights, network.spec.Labels?.[STACK_LABEL])
     sendJson(call, 200, {
       ...asObject(parseJson(encodeNetwork(network))),
@@ -49,7 +49,7 @@ export async function inspectScopedNetwork(server: ServerContext, call: Call): P
     })
     return
   }
-  // Clients look up `--network host` before they send the service. They must get as far as the refusal that names the rule.
+  // Clients look up `--network host` before they send the service. The lookup succeeds, so that they get the rbac error for the service.
   const Driver = scope === 'swarm' ? PREDEFINED_DRIVERS.get(id) : undefined
   if (!Driver) throw new CodedError('NO_SUCH_OBJECT', `network ${id} not found`)
   sendJson(call, 200, { Name: id, Id: id, Scope: 'swarm', Driver, Containers: {} })

@@ -36,12 +36,12 @@ export async function stoppedAttachments(
   return new Set(stopped.map(({ id }) => id))
 }
 
-/** `docker run` may be about to start a created container, so it counts only once its node has reported it as stopped. */
+/** `docker run` may be about to start a created container, so the container counts as stopped only once its node has reported that. */
 function neverStarted(attachment: Task, createdNames: ReadonlySet<unknown>): boolean {
   return isStoppedAttachment(attachment) && createdNames.has(`/${attachment.spec.NetworkAttachmentSpec?.ContainerID}`)
 }
 
-/** The container's side of `attachmentKeys`. Containers of ended tasks have none: others may use their addresses by now. */
+/** A plain container's keys, to compare with `attachmentKeys`. Task containers get none: their addresses may have been reused. */
 function plainKeys(container: unknown): readonly string[] {
   const { Labels, Names, NetworkSettings } = asObject(container)
   if (asObject(Labels)[TASK_ID_LABEL] !== undefined) return []

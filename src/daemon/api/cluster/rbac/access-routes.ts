@@ -50,7 +50,7 @@ export function accessRoutes(server: ServerContext): readonly Route[] {
   ]
 }
 
-/** Without an address in the request, this manager is the first of the context. So it adds its address before it forwards the request. */
+/** A request without an address gets the address of this manager, so the address is added before the request is forwarded. */
 async function grant(server: ServerContext, call: Call): Promise<void> {
   const request = decodeJson(call, accessRequestDecoder)
   const manager = requireManager(call.state())

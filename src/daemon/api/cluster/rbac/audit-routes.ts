@@ -1,4 +1,4 @@
-// `GET /swarmd/audit` sends the audit log as JSON lines, oldest first. `POST` takes the records of a follower.
+// `GET /swarmd/audit` sends the audit log as JSON lines, oldest first. `POST` accepts records from a follower manager.
 
 import { type AuditRecord, type IdentifiedRecord, lineOf, OUTCOMES } from '../../../../api/audit.ts'
 import type { Audit } from '../../../../api/objects.ts'
@@ -17,7 +17,7 @@ import type { ServerContext } from '../../server-context.ts'
 
 const LINES_PER_CHUNK = 200
 const FOLLOW_MS = 200
-/** A follower of the log that is this many records behind loses its connection. */
+/** A client that follows the log is disconnected when it is this many records behind. */
 const MAX_BEHIND = 20_000
 
 const recordsDecoder = list(object<Partial<IdentifiedRecord>>({ id: text, user: text, topic: text, json: text }))
@@ -34,7 +34,7 @@ export function auditRoutes(server: ServerContext, ownState: Call['state']): rea
       handle: (call, state) => send(server, call, state),
     },
     {
-      // A route of the leader would forward a client's request, which would then pass as a manager's.
+      // Not `leader`: a follower would then forward a client's request, and the leader would accept it as a manager's own.
       place: 'node',
       method: 'POST',
       path: '/swarmd/audit',

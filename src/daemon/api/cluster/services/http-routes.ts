@@ -1,5 +1,5 @@
-// `GET /swarmd/routes`: the HTTP routes of services. `GET /swarmd/routes/ca`: the root of the certificates that the
-// cluster signs for them. `POST /swarmd/routes/renew?host=`: makes a certificate due.
+// `GET /swarmd/routes`: the HTTP routes of services. `GET /swarmd/routes/ca`: the root of the certificates that the cluster signs for them.
+// `POST /swarmd/routes/renew?host=`: makes a certificate due for renewal.
 
 import { CodedError } from '../../../../lib/errors.ts'
 import { renewCertificate } from '../../../../manager/control/routes/renew-certificate.ts'

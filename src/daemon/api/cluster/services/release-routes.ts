@@ -101,7 +101,7 @@ function checked(route: ClusterRoute): ClusterRoute {
   }
 }
 
-/** Gives each repetition of a request the same id for its release. The hash keeps a client from choosing the id of another object. */
+/** Gives every retry of a request the same release id. The id is a hash, so that a client cannot choose the id of another object. */
 function repeatable(
   context: ControlContext,
   { caller, id: stack }: Call,

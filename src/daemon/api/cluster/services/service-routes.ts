@@ -53,7 +53,7 @@ function registryAuth(call: Call): string {
   return typeof header === 'string' ? header : ''
 }
 
-/** The docker CLI waits for the tasks of a job, and knows no schedules. */
+/** The docker CLI waits for the tasks of a job, because it does not know that a job can have a schedule. */
 function waitWarnings({ request }: Call, { view }: ManagerState, service: string): readonly string[] {
   const isDocker = request.headers['user-agent']?.startsWith('Docker-Client/')
   const job = isDocker ? findOptional(view, 'service', service) : undefined
@@ -61,7 +61,7 @@ function waitWarnings({ request }: Call, { view }: ManagerState, service: string
   return [`${job.spec.Name} runs on its schedule, not now: without --detach, docker may wait until you press Ctrl-C`]
 }
 
-/** The spec of an update. If its client could not get the digest of the image, the service keeps the one that it has. */
+/** The spec of an update. If the client could not look up the image's digest, the service keeps its current digest. */
 function postedSpec(call: Call, { view }: ManagerState): { readonly spec: ServiceSpec; readonly warning?: string } {
   const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
   const failure = failedLookUp(call)

@@ -1,4 +1,4 @@
-// `GET /swarmd/overview`. A followed overview ends as soon as it may be stale, so that its reader never takes an old snapshot for live.
+// `GET /swarmd/overview`. A followed overview ends as soon as it may be stale, so that the client never shows an old snapshot as current.
 
 import { isDeepStrictEqual } from 'node:util'
 import { sleep } from '../../../../lib/time/clock.ts'
@@ -35,7 +35,7 @@ export function overviewRoutes(server: ServerContext<StateAccess>): readonly Rou
 async function follow({ cluster, clock }: ServerContext<StateAccess>, call: Call, first: ManagerState): Promise<void> {
   const { response, signal } = call
   const store = wholeView(first.view)
-  // The authorizer ends a request only when its caller loses a right. After a gain, the snapshot would lack stacks.
+  // The authorizer ends a request only when its caller loses a right. This request also ends on a gain, or the snapshot would lack stacks.
   call.authorized.require(() => {
     if (!isDeepStrictEqual(rightsOf(store, call.caller, clock.wallMs()), call.rights))
       throw forbidden('changed', 'your rights have changed')

@@ -1,4 +1,4 @@
-// GET /events for a restricted caller: the events of the objects that he sees, and the starts and ends of his containers on all nodes.
+// GET /events for a restricted caller: events of the objects that the caller sees, and starts and exits of their containers on all nodes.
 
 import { untilAborted } from '../../../../lib/async/scope.ts'
 import { sleep } from '../../../../lib/time/clock.ts'

@@ -15,7 +15,7 @@ import type { Route } from '../../http/router.ts'
 import { type ManagerState, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
-/** It outlasts a usual election. */
+/** Longer than a typical election. */
 const LEADER_WAIT_MS = 3_000
 const WAITS_FOR_A_SLOW_LEADER = 3
 

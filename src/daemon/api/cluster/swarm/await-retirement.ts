@@ -1,5 +1,5 @@
-// The wait of `swarm leave` and `node rm` for volumes that are on their way. It runs on the node that has the client's connection, so it
-// outlasts a change of the leader and the time limit of forwarded requests, and it ends with the client.
+// Makes `swarm leave` and `node rm` wait for volumes that are being moved. The wait runs on the node that has the client's connection, so
+// it survives a change of the leader and the time limit of forwarded requests, and it ends when the client disconnects.
 
 import { type HoldJson, lastingHolds } from '../../../../api/retirement.ts'
 import { unlessAborted } from '../../../../lib/async/scope.ts'
@@ -7,15 +7,15 @@ import { CodedError } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 
 const POLL_MS = 250
-/** An election takes seconds. */
+/** How long retryable errors are tolerated. An election takes a few seconds. */
 const TIMEOUT_MS = 20_000
 
 /**
- * Waits while all holds pass by themselves.
- * @param first the holds now
- * @param look reads them again; its retryable errors are borne for a while
- * @returns the holds that last; empty if the node can go
- * @throws {CodedError} CONNECTION_ABORTED if the client has gone, because nobody expects the node to go later; the errors of `look`
+ * Waits as long as all holds (volumes and tasks that still need the node) will end by themselves.
+ * @param first the current holds
+ * @param look reads the holds again; its retryable errors are tolerated for TIMEOUT_MS
+ * @returns the holds that will not end; empty if the node can leave
+ * @throws {CodedError} CONNECTION_ABORTED if the client has disconnected, so that the node does not leave later; the errors of `look`
  */
 export async function awaitRetirement(
   first: readonly HoldJson[],

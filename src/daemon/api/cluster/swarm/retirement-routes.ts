@@ -1,5 +1,5 @@
 // The requests that retire a node: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two wait for volumes
-// that are on their way, and refuse if data would stay behind.
+// that are being moved, and refuse if data would stay behind.
 
 import { type HoldJson, holdsText, retirementRefusal } from '../../../../api/retirement.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
@@ -88,7 +88,7 @@ async function leave(server: Server, call: Call): Promise<void> {
   sendEmpty(call, 200)
 }
 
-/** Docker's text recommends `--force`, so it has to name the data too. With the last manager, the services end as well. */
+/** Docker's text recommends `--force`, so this adds the data that would stay behind. With the last manager, the services end anyway. */
 function managerLeaveRefusal(state: ManagerState, nowMs: number): CodedError {
   const { view, nodeId } = state
   const refusal = leaveRefusal(view, nodeId, observationOf(state))
@@ -140,7 +140,7 @@ async function remove(server: Server, call: Call): Promise<void> {
   })
 }
 
-/** The leader checks again when it removes the node, so a follower that is behind may let the request pass. */
+/** The leader checks again when it removes the node, so it does no harm if a follower with a stale store lets the request through. */
 async function awaitNodesVolumes({ cluster, clock }: Server, call: Call): Promise<void> {
   const { view } = requireManager(call.state())
   const node = findOptional(view, 'node', call.id)

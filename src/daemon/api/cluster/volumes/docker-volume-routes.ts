@@ -1,5 +1,5 @@
-// Docker's GET /volumes and /volumes/{name}. The engine answers an admin. A restricted caller gets his stacks' volumes from the store, one
-// entry for each name, whichever nodes have it.
+// Docker's GET /volumes and /volumes/{name}. The engine answers an admin. A restricted caller gets the volumes of the caller's stacks from
+// the store, one entry for each name, whichever nodes have it.
 
 import type { Volume } from '../../../../api/objects.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
@@ -52,7 +52,7 @@ function inspect(view: StoreView, { id }: Call): object {
   return dockerVolume(view, namesakes)
 }
 
-/** The store has records of bound folders too. */
+/** The store also has records of bind-mounted folders, whose names are paths. */
 function isInEngine({ spec, presence }: Volume): boolean {
   return presence === 'present' && !spec.Name.startsWith('/')
 }

@@ -49,7 +49,7 @@ async function removeAll(server: Server, call: Call, state: ManagerState): Promi
   const before = new Map(view.list('volume').map((volume) => [volume.id, volume]))
   const removed = await Promise.all(nodes.map((node) => removeOn(server, view, node, call.id)))
   const outcomes = new Map(nodes.map(({ id }, at) => [id, removed[at]!]))
-  // No engine has listed the volumes that are gone from their nodes, or whose nodes are down.
+  // The store may also have records that no engine has listed: the volume is gone from its node, or the node is down.
   for (const volume of view.list('volume').filter(({ spec }) => spec.Labels[STACK_LABEL] === call.id)) {
     const { id, nodeId, spec } = volume
     const known = outcomes.get(nodeId) ?? []

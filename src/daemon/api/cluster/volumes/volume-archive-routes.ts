@@ -114,7 +114,7 @@ function restorePlace(view: StoreView, input: string): Place {
   }
   if (name === undefined)
     throw new CodedError('NO_SUCH_OBJECT', `no node has a volume ${input}: write NODE/${input} to create it`)
-  // With the stamp of a lost volume, the new one takes its place.
+  // The restored volume gets the stamp of a lost volume of the same name, and so replaces that volume.
   const [only, ...others] = view.volumesNamed(name)
   const replaces = only && others.length === 0 && isLost(view, only)
   return {

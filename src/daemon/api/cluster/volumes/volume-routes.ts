@@ -30,7 +30,7 @@ import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { dockerVolumeRoutes } from './docker-volume-routes.ts'
 
-/** Measuring reads every directory, so repeated listings share their sizes. */
+/** Sizes are cached this long, because measuring a volume reads all its directories. */
 const SIZE_AGE_MS = 5_000
 
 const claimDecoder = object<VolumeClaimJson>({
@@ -54,7 +54,7 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
     handle: async (call, state) => {
       requireVolumeRecords(state.view)
       const context = maintenanceOf(server, state, call)
-      // A survey makes every node's engine measure its volumes.
+      // Only admins may refresh, because that makes every node's engine measure its volumes.
       if (flagParameter(call, 'refresh') && call.rights.role === 'admin') await surveyAll(context, SIZE_AGE_MS)
       await handle(call, context)
     },
