@@ -54,8 +54,8 @@ export interface Context {
    */
   interrupted(): AbortSignal
   /**
-   * If the reader of its output leaves, as in `stack deploy | head -1`, a command finishes its work, and its exit code tells the result.
-   * After this call it ends with the given code instead. A command needs that if it streams, or waits until its output has drained.
+   * If the reader closes the output pipe, as in `stack deploy | head -1`, a command normally finishes its work and exits with its result.
+   * After this call, a closed pipe ends the command with the given code. Use it if a command streams, or waits for its output to drain.
    */
   endWithReader(exitCode: 0 | typeof BROKEN_PIPE): void
   /** Connects on the first call. */

@@ -111,7 +111,7 @@ async function flagValues({ complete: choice }: Flag, typed: string, names: Name
   return 'scope' in choice ? await labelCandidates(choice, typed) : choice.map((value) => ({ value }))
 }
 
-/** Offers the names, and the values as soon as one name is left. */
+/** Offers the label names, and a label's values as soon as only one name matches. */
 async function labelCandidates({ scope, withValues }: LabelChoice, typed: string): Promise<readonly Candidate[]> {
   const { fixedPart, settingsIn } = await import('../api/settings/table.ts')
   const fitting = settingsIn(scope)

@@ -8,7 +8,7 @@ export type Found =
   | { readonly kind: 'nothing' }
   /** The words name a group, but none of its commands. */
   | { readonly kind: 'group'; readonly group: GroupEntry; readonly commands: readonly Command[] }
-  /** `path` has as many words as the user has typed for the command, but never an alias. */
+  /** `path` has the real names, never aliases, of the words that the user has typed for the command. */
   | { readonly kind: 'command'; readonly command: Command; readonly path: readonly string[] }
 
 export async function findCommand(words: readonly string[]): Promise<Found> {

@@ -81,7 +81,6 @@ export function usageLine(path: string, command: Command): string {
   return command.usage === '' ? path : `${path} ${command.usage}`
 }
 
-/** The flags in alphabetical order, each with its help text. */
 function flagUsages(flags: readonly Flag[]): string {
   const sorted = flags.toSorted((a, b) => compareText(a.name, b.name))
   const heads = sorted.map((flag) => {

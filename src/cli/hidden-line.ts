@@ -11,7 +11,7 @@ const INTERRUPTED = 130
 
 /**
  * Returns the first line of the input without surrounding blanks, or '' if there is no input.
- * @throws {CliError} after Ctrl-C, or if the line has no end
+ * @throws {CliError} after Ctrl-C, or if the line is too long
  */
 export async function hiddenLine({ stdin, stdout }: Context, prompt: string): Promise<string> {
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() })

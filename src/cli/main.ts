@@ -24,7 +24,7 @@ const streams: Streams = {
   },
 }
 
-// Node exits with 0 when nothing is left to wait for, even if the command has not ended.
+// Needed because Node exits with 0 when its event loop is empty, even if the command has not finished.
 function reportUnfinished(): void {
   process.stderr.write(
     'swarmctl: internal error: the command stopped before its end; check whether it was carried out\n',
@@ -36,8 +36,8 @@ process.once('beforeExit', reportUnfinished)
 void run(process.argv.slice(2), process.env, streams).then((exitCode) => {
   process.off('beforeExit', reportUnfinished)
   process.exitCode = exitCode
-  // The message of the failure may have no reader either.
+  // Keeps the failure's exit code even if writing its message fails on a closed pipe.
   if (exitCode !== 0) exitCodeWithoutReader = exitCode
-  // Node would otherwise free its heap piece by piece.
+  // Exits explicitly, because Node would otherwise spend time freeing its heap.
   process.once('beforeExit', () => process.exit())
 })

@@ -68,9 +68,9 @@ export function portsOf(publications: readonly Publication[]): PortConfig[] {
 }
 
 /**
- * Returns labels with the addresses of each published port. A port gets no label if it is also published without an
- * address, because it is then open on all addresses.
- * @throws {CliError} if that port has no number: the managers would see no contradiction, and open it twice
+ * Returns labels with the addresses of each published port. A port gets no label if it is also published without an address, because it is
+ * then open on all addresses.
+ * @throws {CliError} if such a port has no published number, because the managers would not notice the conflict and open it twice
  */
 export function publishLabels(publications: readonly Publication[]): Labels {
   const byLabel = groupBy(publications, ({ port }) => labelOfPort(port))

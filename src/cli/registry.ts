@@ -9,7 +9,7 @@ export interface GroupEntry {
   /** The heading in `swarmctl --help`. */
   readonly section: 'Swarm Commands' | 'Management Commands'
   load(): Promise<readonly Command[]>
-  /** Loads only the group's `ls`, if that is typed far more often than the others. */
+  /** Loads only the group's `ls` command. For groups whose `ls` is used far more often than their other commands. */
   loadList?(): Promise<Command>
 }
 

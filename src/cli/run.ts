@@ -34,7 +34,7 @@ export interface Streams {
 /** Docker's exit code for a wrong flag. */
 const BAD_FLAG = 125
 
-/** A manager cuts the streams of a user who loses a right, so the client cannot tell the two causes apart. */
+/** A manager also closes the streams of a user who loses a right, so the client cannot tell that from a lost connection. */
 const STREAM_CUT = 'the connection to the daemon was lost, or your rights have changed'
 
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
@@ -69,7 +69,7 @@ async function execute(
   if (globals.flags.on('version')) return void streams.stdout.write(`${PROGRAM} version ${VERSION}\n`)
   if (first === undefined) return void streams.stderr.write(rootHelp())
   if (first === 'help') return await help(rest, streams)
-  // The scripts of released packages call it.
+  // Accepted and ignored, because the scripts of released packages call `__cache`.
   if (first === '__cache') return
   if (first === '__manual') return void streams.stdout.write(await manual())
   if (first === '__complete') {

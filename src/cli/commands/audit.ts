@@ -1,5 +1,5 @@
-// `swarmctl audit` prints who has changed what. Users write the names in a record, so nothing in it may act on a terminal or pass as
-// another line or column.
+// `swarmctl audit` prints who has changed what. Names in a record come from users, so they are escaped: they must not control the terminal
+// or fake another line or column.
 
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -14,7 +14,7 @@ import { alignColumns, LISTING } from '../output/table.ts'
 import { checkTail, sinceSeconds } from './service/logs.ts'
 
 const HEADER = ['TIME', 'USER', 'FROM', 'OUTCOME', 'STACK', 'WHAT']
-/** With --follow, lines are printed before the widest cell is known. */
+/** Fixed column widths for --follow, where lines are printed before the widest cell is known. */
 const FOLLOW_WIDTHS = [20, 16, 16, 7, 12]
 const SHOWN = { objects: 3, fields: 5 } as const
 

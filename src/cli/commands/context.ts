@@ -139,7 +139,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
     renderListing({
       format: flags.text('format'),
       quiet: flags.on('quiet'),
-      // New columns go to the end, because programs cut the table by position.
+      // New columns go at the end, because scripts select columns by position.
       table: '{{.Name}}\t{{.Access}}\t{{.DockerEndpoint}}\t{{.Role}}\t{{.Stacks}}',
       headers: {
         Name: 'NAME',

@@ -17,7 +17,7 @@ interface LocalImage {
   readonly RepoDigests?: readonly string[] | null
 }
 
-/** A cluster that needs `image push` often reaches no registry, and its firewall may drop the question. */
+/** A cluster that needs `image push` often reaches no registry, and its firewall may silently drop the request. */
 const REGISTRY_WAIT_MS = 5_000
 const ADVICE = `${SERVICE.pullPolicy.label}=missing`
 
@@ -25,7 +25,7 @@ const ADVICE = `${SERVICE.pullPolicy.label}=missing`
 export async function rivalWarnings(context: Context, client: ApiClient, name: string): Promise<readonly string[]> {
   const { Id, RepoTags, RepoDigests } = await client.json<LocalImage>('GET', `/images/${name}/json`)
   const image = withDefaultTag(name)
-  if (!RepoTags?.includes(image)) return [] // an id or a digest has no rival
+  if (!RepoTags?.includes(image)) return [] // an id or a digest cannot refer to a different image
   const own = new Set([Id, ...(RepoDigests ?? []).map((each) => each.slice(each.indexOf('@') + 1))])
   const warnings: string[] = []
   const inRegistry = await registryDigest(context, client, image)

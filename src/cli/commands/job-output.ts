@@ -15,9 +15,9 @@ import { frames, STDERR } from '../output/frames.ts'
 import { warnOfMissing } from './service/logs.ts'
 
 const POLL_MS = 250
-/** How long the output may take after the end of the run. The node of a task may be gone. */
+/** After the run has ended, a log is closed if it is silent for this long, because the task's node may be gone. */
 const LAST_OUTPUT_MS = 15_000
-/** More logs are read one after the other, when the run has ended. */
+/** At most this many logs are followed at once. The others are read one after the other when the run has ended. */
 const MAX_FOLLOWED = 100
 
 export function jobPath(job: string): string {
@@ -87,7 +87,7 @@ async function endOfRun(
     const { Reason: obstacle = '' } = run
     if (obstacle !== '' && obstacle !== told) context.stderr.write(`run ${number} waits: ${obstacle}\n`)
     told = obstacle
-    // A job works as long as it needs, but a task that cannot start may wait for ever.
+    // A running job has no time limit, but a task that cannot start would make this command wait for ever.
     if (noProgress.lastedMs(`${obstacle} ${run.Logs?.length}`, reader.nowMs()) >= NO_PROGRESS_MS && obstacle !== '')
       throw new CliError(`${noProgressText(NO_PROGRESS_MS)}: ${obstacle}\n${goesOn}`)
     return undefined
@@ -96,7 +96,7 @@ async function endOfRun(
   throw new CliError(goesOn, 130)
 }
 
-/** The log of one task. If it breaks, it can be read again, and prints only what is new. */
+/** The log of one task. If the stream breaks, the log can be read again, and only new output is printed. */
 class TaskOutput {
   readonly #context: Context
   readonly #log: RunLogJson
@@ -119,7 +119,7 @@ class TaskOutput {
     })
   }
 
-  /** Prints the rest. The run's result counts, so a log that cannot be read is only a warning. */
+  /** Prints the rest of the log. A log that cannot be read causes only a warning, because the run's result decides the exit code. */
   async finish(): Promise<void> {
     const { clock, stderr } = this.#context
     const watch = (seenBytes: number): Timer =>

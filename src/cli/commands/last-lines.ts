@@ -1,4 +1,4 @@
-// What a failed task has to say, for `why`, `ps` and the commands that wait: its cause, and the end of its log from its node.
+// Gets the cause of a task's failure and the last lines of its log, for `why`, `ps` and the commands that wait.
 
 import type { TaskJson } from '../../api/docker-json.ts'
 import { causeLine, plainOutput } from '../../api/observe/task-cause.ts'
@@ -14,27 +14,27 @@ import { frames } from '../output/frames.ts'
 const LINES = 10
 const LINE_CHARACTERS = 500
 const MOST_BYTES = 1024 * 1024
-/** The task's node may be the very thing that has failed. */
+/** Time limit for reading a log, because the task's node itself may have failed. */
 const TIMEOUT_MS = 5_000
-/** One cause often fails many services. */
+/** Only a few tasks are shown, because many services often fail for the same cause. */
 export const MOST_TASKS = 3
 
 export interface FailedTask {
   readonly id: string
-  /** of its service or slot */
+  /** the name of the task's service or slot */
   readonly name: string
 }
 
 /**
- * Lines about the first few tasks, safe for terminals. What the user may not read, or what does not arrive in time, is left out.
- * @param said what the command prints besides; a cause that stands there is not repeated
+ * Lines about the first few tasks, safe for terminals. Omits logs that the user may not read, or that time out.
+ * @param said the command's other output; a cause that appears in it is not repeated
  */
 export async function lastLines(context: Context, tasks: readonly FailedTask[], said: string): Promise<string[]> {
   const reports = await Promise.all(tasks.slice(0, MOST_TASKS).map((task) => report(context, task, said)))
   return reports.flat()
 }
 
-/** The task that has failed last, or that still waits for its health check in vain. A task without a container has nothing to say. */
+/** The task that failed last, or whose health check keeps failing. Tasks without a container are skipped: they have no log. */
 export function lastFailed(tasks: readonly TaskJson[]): TaskJson | undefined {
   return tasks
     .filter(({ Status }) => Status.ContainerStatus?.ContainerID && (Status.State === 'failed' || Status.Cause))
@@ -72,10 +72,10 @@ async function read(context: Context, id: string): Promise<Found> {
   try {
     task = await client.json<TaskJson>('GET', path, { signal })
     const actions = await ownActions(client, signal)
-    // A refused request would stand in the audit log.
+    // The rights are checked first, because a refused request would be recorded in the audit log.
     if (!actions.includes('logs')) return { task, log: '' }
     const masked = actions.includes('deploy') ? '1' : undefined
-    // These lines end up in the logs of CI. Lower roles get no masked lines, which would tell them which words are secrets.
+    // These lines end up in CI logs, so secrets must be masked. Lower roles may not ask for that: it would reveal which words are secrets.
     if (!masked && task.Spec?.ContainerSpec?.Secrets?.length) return { task, log: '', isWithheld: true }
     const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })

@@ -1,4 +1,4 @@
-// `swarmctl notify` manages the channels through which the cluster tells of its problems.
+// `swarmctl notify` manages the channels through which the cluster reports its problems.
 
 import {
   type ChannelJson,
@@ -37,7 +37,7 @@ async function channels(context: Context): Promise<readonly ChannelJson[]> {
   return JSON.parse(await ask(context, 'GET', PATH)) as readonly ChannelJson[]
 }
 
-/** A request names its channel in the path, which the audit log records. */
+/** Refuses a URL as an operand: the URL is a secret, and an operand goes into the request's path, which the audit log records. */
 function refuseAddresses(operands: readonly string[]): void {
   if (!operands.some((operand) => operand.includes('://'))) return
   throw new CliError(

@@ -56,7 +56,7 @@ async function list(kind: PayloadKind, context: Context, flags: Flags): Promise<
   )
 }
 
-/** A cluster that an earlier version has filled may have more configs than fit into a string, and needs their names to get rid of them. */
+/** If the list is too large for one string, as it can be after an earlier version, it is streamed, so that users can still clean up. */
 async function listed({ kind }: PayloadKind, context: Context, flags: Flags): Promise<SecretJson[]> {
   const client = await context.client()
   const request = ['GET', `/${kind}s`, { filters: flags.filters() }] as const
@@ -158,7 +158,6 @@ async function readOrExplain(kind: PayloadKind, context: Context, file: string):
   }
 }
 
-/** The commands of `swarmctl secret` or `swarmctl config`. */
 export function payloadCommands(kind: PayloadKind): readonly Command[] {
   const upper = kind.kind.toUpperCase()
   return [

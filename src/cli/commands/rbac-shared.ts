@@ -8,7 +8,7 @@ import type { Context } from '../command.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
 
-/** For a column. The two words are no valid names of stacks. */
+/** For a table column. "(all)" and "(none)" cannot be mistaken for stack names. */
 export function stacksText({ AllStacks, Stacks }: RightsJson): string {
   return AllStacks ? '(all)' : Stacks.join(',') || '(none)'
 }
@@ -38,11 +38,11 @@ export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promis
   }
 }
 
-/** Names the managers that have not heard of a lost right. */
+/** Warns about unreachable managers, which have not yet learned that a right was revoked. */
 export async function warnOfUnreachableManagers(context: Context): Promise<void> {
   const client = await context.client()
   const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes').catch((error: unknown) => {
-    // The caller may have ended his own access.
+    // The caller may have just revoked their own access.
     if (error instanceof CliError) return []
     throw error
   })

@@ -120,7 +120,8 @@ function summary({ Moves, Services, AtOnce, Excluded, Begun }: RebalancePlanJson
 }
 
 /**
- * Waits until the rebalancing of each service in `plan` has ended, or until the user presses Ctrl-C. The managers stop one that stands still.
+ * Waits until the rebalancing of each service in `plan` has ended, or until the user presses Ctrl-C. The managers stop one that makes no
+ * progress.
  * @throws {CliError} if a rebalancing was stopped
  */
 async function follow(context: Context, client: ApiClient, plan: RebalancePlanJson): Promise<void> {

@@ -1,5 +1,5 @@
-// The daemon holds back its answer to `swarm leave` and `node rm` while volumes move. Meanwhile these commands say what they wait for, and
-// withdraw the request if nothing changes any more.
+// The daemon delays its answer to `swarm leave` and `node rm` while volumes move. Meanwhile these commands print what they wait for, and
+// cancel the request if there is no progress.
 
 import { type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
 import { sleep } from '../../lib/time/clock.ts'
@@ -13,13 +13,13 @@ const POLL_MS = 1_000
 export interface Retirement {
   readonly method: string
   readonly path: string
-  /** answers with the holds of the node */
+  /** the API path that returns the volumes and tasks that still need the node */
   readonly holdsPath: string
   /** such as `this node` or `node n2` */
   readonly node: string
 }
 
-/** @throws {CliError} if the daemon refuses, or if the volumes stand still */
+/** @throws {CliError} if the daemon refuses, or if the volumes make no progress */
 export async function retire(context: Context, retirement: Retirement): Promise<void> {
   const client = await context.client()
   const over = new AbortController()
@@ -42,7 +42,7 @@ async function showHolds(
   const noProgress = new NoProgressTimer()
   const shown = new Map<string, string>()
   for (await sleep(clock, POLL_MS, over); !over.aborted; await sleep(clock, POLL_MS, over)) {
-    // An older daemon cannot tell. Other errors also end the request itself, if they last.
+    // Errors are ignored: an older daemon lacks this route, and any other lasting error also fails the main request.
     const answer = await client
       .json<{ readonly Holds: readonly HoldJson[] }>('GET', holdsPath, { signal: over })
       .catch(() => undefined)

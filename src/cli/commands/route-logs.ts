@@ -1,5 +1,5 @@
-// `swarmctl route logs` prints the requests that the proxies have served. Strangers write most of each line, so nothing
-// in it may act on a terminal or pass as another field.
+// `swarmctl route logs` prints the requests that the proxies have served. Most of each line comes from untrusted clients, so it must not be
+// able to control the terminal or fake another field.
 
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'

@@ -16,9 +16,9 @@ import { capitalize, ellipsis } from '../output/table.ts'
 import { type FailedTask, lastFailed, lastLines } from './last-lines.ts'
 
 const MAX_ERROR_WIDTH = 30
-/** It has room for "out of memory (limit 512MiB); task: non-zero exit (137)". */
+/** Wide enough for "out of memory (limit 512MiB); task: non-zero exit (137)". */
 const MAX_CAUSE_WIDTH = 60
-/** A task of a crash loop runs for a moment, so a slot that runs may still be in trouble. */
+/** A failure this recent is shown even if the slot runs again, because each task of a crash loop runs for a moment. */
 const RECENT_MS = 5 * 60_000
 const ID_WIDTH = 12
 
@@ -76,7 +76,7 @@ export async function printTasks(
       rows,
     }),
   )
-  // Only a person wants the lines, and they go to stderr because stdout stays a table.
+  // Log lines of failed tasks are only for human readers. They go to stderr, so that stdout contains only the table.
   if (format !== '' || options.quiet || (options.truncate && !context.stdout.isTTY)) return
   const said = options.truncate ? '' : tasks.map(({ Status }) => causeLine(Status.Cause, 'with-output')).join('\n')
   const lines = await lastLines(context, inTrouble(named, context.clock.wallMs()), said)
@@ -121,7 +121,7 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
       Ports: (task.Status.PortStatus?.Ports ?? []).flatMap((port) => publishedTexts(port, spec)).join(','),
     },
     {
-      // Templates can ask for these, while `Error` and the JSON of a row stay Docker's.
+      // Extra fields for templates. `Error` and the JSON of a row stay the same as in Docker.
       Cause: causeLine(cause, 'with-output'),
       Reason: quoted(withCause(error, cause, 'with-output'), cause ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH),
     },

@@ -1,4 +1,4 @@
-// `swarmctl user` manages who may do what. `swarmctl context export` gives a user his certificate.
+// `swarmctl user` manages who may do what. `swarmctl context export` creates a user's certificate.
 
 import { ACTIONS, may, ROLES } from '../../api/rbac/rights.ts'
 import { stackList } from '../../api/rbac/socket-role.ts'
@@ -79,7 +79,7 @@ function changedStacks({ Name, AllStacks, Stacks = [] }: UserSpecJson, flags: Fl
   }
   const held = flags.changed('stack') ? named('stack') : Stacks
   const removed = named('stack-rm')
-  // A mistyped name would leave the right in place.
+  // A mistyped stack name is an error, because the user would otherwise keep the right unnoticed.
   const unknown = removed.find((stack) => !held.includes(stack))
   if (unknown !== undefined) throw new CliError(`${Name} does not have the stack ${JSON.stringify(unknown)}`)
   return [...held.filter((stack) => !removed.includes(stack)), ...named('stack-add')]

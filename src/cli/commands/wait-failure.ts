@@ -1,4 +1,4 @@
-// The error of a command that has waited for services in vain, with what their failed tasks have to say.
+// Builds the error for a command whose wait for services has failed. It includes the causes and last log lines of failed tasks.
 
 import type { TaskJson } from '../../api/docker-json.ts'
 import type { Context } from '../command.ts'
@@ -8,7 +8,7 @@ import { type FailedTask, lastFailed, lastLines, MOST_TASKS } from './last-lines
 export interface AwaitedService {
   readonly id: string
   readonly name: string
-  /** its version when the wait began */
+  /** the service's version when the wait began */
   readonly sinceIndex: number
 }
 
@@ -22,7 +22,7 @@ export async function explainedFailure(
   return new CliError([said, ...(await lastLines(context, tasks.flat(), said))].join('\n'))
 }
 
-/** A failure counts if it is one of the current spec, or came during the wait: a rollback makes the failed spec an old one. */
+/** Counts failures of the current spec, and also any failure during the wait, because after a rollback the failed spec is an old one. */
 async function failedTaskOf(context: Context, { id, name, sinceIndex }: AwaitedService): Promise<FailedTask[]> {
   const client = await context.client()
   const list = (more = {}) =>

@@ -77,7 +77,7 @@ export function canonical(root: MapNode, shape: Shape, options: CanonicalOptions
 
 function walk(node: Node, shape: Shape | undefined, path: readonly string[], options: CanonicalOptions): Node {
   const change = node.tag === 'reset' || isNull(node) ? undefined : changeAt(path)
-  // Of several pairs with one key the last counts, so none of them may be left out.
+  // Duplicates in a list of KEY=VALUE are not removed, because the last pair with a key wins.
   const inside = descend(change === pairsToMap ? node : withoutRepeats(node, shape), shape, path, options)
   return change ? keepTag(node, change(inside, options)) : inside
 }
@@ -112,7 +112,7 @@ function descend(node: Node, shape: Shape | undefined, path: readonly string[], 
 
 const SECTIONS = new Set(['services', 'networks', 'volumes', 'secrets', 'configs'])
 
-/** No value below `services.*.deploy.labels` has a conversion. */
+/** The depth of `services.*.deploy.labels`. No deeper value has a conversion. */
 const DEEPEST_CHANGE = 4
 
 function changeAt(path: readonly string[]): Change | undefined {

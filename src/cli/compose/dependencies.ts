@@ -9,7 +9,7 @@ import type { DependencyModel, ServiceModel } from './model.ts'
 import { ComposeError, type Position, place } from './node.ts'
 import { enabledBy } from './profiles.ts'
 
-/** Each hint searches all services. */
+/** Limited, because each hint searches all services. */
 const MOST_HINTS = 20
 
 type Services = ReadonlyMap<string, ServiceModel>
@@ -52,7 +52,7 @@ export function awaited(services: Services, name: string): readonly (readonly [s
 
 const GROUPS = new WeakMap<Services, ReadonlyMap<string, readonly string[]>>()
 
-/** For each service: itself and the services with which it is in a circle. They all have the same list. */
+/** Maps each service to its dependency cycle, including itself. All services of a cycle share the same list. */
 function groupsOf(services: Services): ReadonlyMap<string, readonly string[]> {
   const groups =
     GROUPS.get(services) ?? strongComponents(services.keys(), (name) => services.get(name)?.depends_on?.keys() ?? [])

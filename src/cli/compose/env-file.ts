@@ -35,7 +35,7 @@ function countedLines(path: string, size: StackSize): readonly string[] {
   return lines
 }
 
-/** A line up to its value, with the names and signs that Compose allows. */
+/** Matches a line up to its value, with the names and separators that Compose allows. */
 const HEAD = /^[ \t]*(?:export[ \t]+)?([\w.[\]\u00a1-\uffff-]+)[ \t]*(?:([=:])[ \t]*|$)/
 const NOTHING_MORE = /^[ \t]*(?:#|$)/
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\' }

@@ -6,7 +6,6 @@ import type { Dictionary, Environment, Texts } from './model.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
 import { parse as splitWords } from './shell-words.ts'
 
-/** Removes fields that are undefined. */
 export function compact<T extends object>(values: { readonly [K in keyof T]: T[K] | undefined }): T {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as T
 }

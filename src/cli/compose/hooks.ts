@@ -49,7 +49,7 @@ export function loadHooks(
 ): readonly HookModel[] | undefined {
   return read.itemsIn(service, phase)?.map((item) => {
     const step = item.kind === 'map' ? item : undefined
-    // As in the service's environment, a variable without a value takes that of swarmctl's environment.
+    // As in the service's environment, a variable without a value gets its value from swarmctl's environment.
     const variables = [...(read.environment(step, 'environment') ?? [])].map(
       ([name, value]) => [name, value ?? size.counting(lookup)(name) ?? null] as const,
     )
@@ -85,7 +85,7 @@ function labelOf({ image, keyAt, at, ...service }: ServiceModel, phase: HookPhas
   return { [phase === 'pre_start' ? PRE_START_LABEL : COMMAND_HOOKS[phase].label]: value }
 }
 
-/** Equal steps give equal texts, because a changed label makes a release. */
+/** Equal steps must give equal JSON, because any change of the label causes a new release. */
 function stepJson(step: HookModel, serviceImage: string | undefined): PreStartJson {
   const variables = [...(step.environment ?? [])]
     .flatMap(([name, value]) => (value === null ? [] : [[name, value] as const]))

@@ -19,7 +19,7 @@ class MissingVariable extends TemplateProblem {}
 
 /**
  * Replaces the variables in `template`. Calls `onUnset` for each variable that has neither a value nor a default.
- * @throws {TemplateProblem | ValueError} the latter at a limit
+ * @throws {TemplateProblem | ValueError} the latter if a limit is exceeded
  */
 export function substitute(template: string, lookup: Lookup, onUnset: (name: string) => void = () => {}): string {
   return new Substitution(template, lookup, onUnset).run()

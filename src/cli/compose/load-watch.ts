@@ -13,7 +13,7 @@ import { validate } from './validate.ts'
 const ACTIONS = ['sync', 'rebuild', 'restart', 'sync+restart', 'sync+exec'] as const
 export type WatchAction = (typeof ACTIONS)[number]
 
-/** In the words of the API's exec. */
+/** The fields have the same names as in the API's exec request. */
 export interface WatchExec {
   readonly Cmd: readonly string[]
   readonly User?: string
@@ -24,7 +24,7 @@ export interface WatchExec {
 
 export interface WatchModel {
   readonly action: WatchAction
-  /** absolute */
+  /** an absolute path */
   readonly path: string
   /** undefined if the action copies nothing */
   readonly target: string | undefined

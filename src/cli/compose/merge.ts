@@ -146,7 +146,7 @@ function pattern(path: readonly string[]): string {
   return path.map((key, i) => ((i === 1 && NAMED.has(path[0]!)) || path[i - 1] === 'ulimits' ? '*' : key)).join('.')
 }
 
-/** As in Compose, a step that both files have runs once. */
+/** As in Compose, a step that appears in both files runs only once. */
 function mergeSteps(base: Node, over: Node): Node {
   if (base.kind !== 'list' || over.kind !== 'list') return over
   const known = new Set(base.items.map(identity))

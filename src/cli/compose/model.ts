@@ -168,7 +168,7 @@ export interface ServiceModel {
   readonly annotations?: Dictionary
   readonly blkio_config?: BlkioModel
   readonly build?: BuildModel
-  /** unchecked: see load-watch.ts */
+  /** not validated here: see load-watch.ts */
   readonly develop?: Node
   readonly cap_add?: Texts
   readonly cap_drop?: Texts
@@ -265,7 +265,7 @@ export interface ServiceModel {
 
 export interface BuildModel {
   readonly context?: string
-  /** The folder from which relative paths lead. */
+  /** The base folder for relative paths. */
   readonly directory: string
   readonly dockerfile?: string
   readonly dockerfile_inline?: string

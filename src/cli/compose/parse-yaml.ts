@@ -108,7 +108,7 @@ function refuseBinary(text: string, file: string): void {
 /** The value of an anchor. All its aliases share the one node. */
 interface Anchored {
   readonly node: Node
-  /** The number of nodes in it, and of levels below it. */
+  /** The number of nodes in the value, and the number of nesting levels below it. */
   readonly count: number
   readonly height: number
 }
@@ -231,7 +231,7 @@ function mergeInto(entries: Map<string, Entry>, source: Node): void {
   else for (const [key, entry] of source.entries) if (!entries.has(key)) entries.set(key, entry)
 }
 
-/** A text that does not have the type of its tag, as in `!!bool yes`, is read without the tag. Its key decides whether it fits. */
+/** A text that does not have the type of its tag, as in `!!bool yes`, is read without the tag, and validated later by its key. */
 function scalarOf(text: string, isPlain: boolean, tag: string | undefined): Resolved {
   if (tag === undefined) return isPlain ? resolvePlain(text) : { value: text }
   const type = tag.startsWith(YAML_TAG) ? tag.slice(YAML_TAG.length) : 'str'

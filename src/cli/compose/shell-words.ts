@@ -52,7 +52,7 @@ function quoted(text: string, from: number, quote: string): { readonly content: 
   throw new ValueError('EOF found when expecting closing quote')
 }
 
-/** Ordinary letters are taken together, because a text that grows letter by letter needs thirty times its size. */
+/** Takes a whole run of ordinary characters, because a string that is built one character at a time needs 30 times the memory. */
 function runAt(text: string, at: number, letters: RegExp): string {
   letters.lastIndex = at
   return letters.exec(text)?.[0] ?? ''

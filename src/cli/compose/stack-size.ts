@@ -1,5 +1,5 @@
-// Counts what the files of a stack expand to. Aliases, variables, `extends`, `include`, `env_file` and ranges of ports can each multiply
-// a small file, so all of them draw on the same totals.
+// Limits the size that a stack's files expand to. Aliases, variables, `extends`, `include`, `env_file` and port ranges can each multiply a
+// small file, so they all count toward the same totals.
 
 import { LIMITS } from '../../api/limits.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'

@@ -11,7 +11,6 @@ export interface Found {
   readonly entry: Entry
 }
 
-/** Finds all keys that swarmctl does not apply. */
 export function findUses(node: Node, shape: Shape | undefined, path: string): readonly Found[] {
   if (node.kind === 'list') {
     return node.items.flatMap((item, i) => findUses(item, childShape(shape, node, i), `${path}.${i}`))
@@ -44,7 +43,7 @@ function reasons(found: readonly Found[]): string {
  * keys.
  */
 export function useWarnings(root: MapNode, shape: Shape, isBuilding: boolean): readonly string[] {
-  // Without --build, one warning stands for the whole of `build`. With it, only single keys are ignored.
+  // Without --build, one warning covers all of `build`. With --build, each ignored key gets its own warning.
   const unsaid = isBuilding ? /^services\..+\.build$/ : /^services\..+\.build\.(?:provenance|sbom|isolation|tags)$/
   const found = findUses(root, shape, '').filter(({ entry, path }) => !isNull(entry.node) && !unsaid.test(path))
   const unsupported = [...new Set(found.filter(({ use }) => use === 'unsupported').map(({ key }) => key))].sort()

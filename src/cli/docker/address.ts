@@ -145,7 +145,7 @@ function fromContext(name: string, config: DockerConfig): Address {
   return { ...first, others: otherManagers(first.host, meta.Metadata?.[MANAGERS_KEY]) }
 }
 
-/** A context that `docker context update` has pointed elsewhere has no other managers, because it may mean another cluster now. */
+/** Returns none if `docker context update` has changed the context's host, because the context may now mean another cluster. */
 function otherManagers(host: string, listed: unknown): readonly string[] {
   if (!Array.isArray(listed) || !listed.includes(host)) return []
   const isOther = (one: unknown): one is string => typeof one === 'string' && one !== host && isApiAddress(one)

@@ -1,4 +1,4 @@
-// Asks a registry what an engine's `GET /distribution/NAME/json` would ask it, for users whose requests reach no engine.
+// Queries a registry directly, as an engine does for `GET /distribution/NAME/json`. It is for users who may not send requests to an engine.
 
 import { createHash } from 'node:crypto'
 import { connect } from 'node:net'
@@ -61,7 +61,7 @@ export async function askRegistry(image: string, access: RegistryAccess, clock: 
   } catch (error) {
     if (late.signal.aborted) throw new CliError(`${domain} did not answer within ${LIMITS.registrySeconds} s`)
     const cause = error instanceof CliError ? error.message : `could not ask ${domain}: ${errorMessage(error)}`
-    // A registry's words must not control the terminal.
+    // Control characters are removed, so that a registry's message cannot control the terminal.
     throw new CliError(cause.replace(/\p{Cc}+/gu, ' ').trim())
   } finally {
     timer.cancel()
@@ -74,11 +74,11 @@ async function platformsOf(
 ): Promise<readonly ImagePlatform[]> {
   if (schemaVersion !== 2) throw new CliError("the registry's answer is not a manifest of version 2")
   if (Array.isArray(manifests)) return manifests.map((each) => platformOf(fieldsOf(each).platform))
-  // An engine names no platform for a single OCI manifest. Another answer would change the spec between two users' deployments.
+  // Like an engine, reports no platform for a single OCI manifest. Otherwise the spec would depend on which user deploys.
   if (mediaType !== DOCKER_MANIFEST) return []
   const { digest } = fieldsOf(config)
   if (typeof digest !== 'string' || !/^\w+:\w+$/.test(digest)) throw new CliError('the manifest names no configuration')
-  // As for an engine, the digest counts without the platform: blobs often lie on a host that a firewall blocks.
+  // As in an engine, the digest is used even if the platform cannot be read: blobs are often on a host that a firewall blocks.
   const platform = platformOf(await reader.read(`blobs/${digest}`, '*/*').then(jsonOf, () => ({})))
   return platform.architecture || platform.os ? [platform] : []
 }

@@ -29,7 +29,7 @@ export class DaemonError extends CliError {
 export interface ClientOptions {
   /** value of DOCKER_API_VERSION; if undefined, the client uses its own version or the daemon's, whichever is lower */
   readonly apiVersion: string | undefined
-  /** the user whose rights every request has instead of the caller's */
+  /** the user to act as: every request gets this user's rights instead of the caller's */
   readonly as?: string | undefined
   /** called once before the first change if the daemon is a Docker Engine (see engine-swarm.ts) */
   readonly note: (text: string) => void

@@ -7,7 +7,7 @@ import { thisMachine, unreachableText } from './unreachable.ts'
 /** The daemon cannot be reached. The message tells the user what to do. */
 export class ConnectionError extends CliError {}
 
-/** The daemon has left a request unanswered for so long that it is no use to ask again. */
+/** The daemon has left a request unanswered for so long that a retry is pointless. */
 export class SilenceError extends ConnectionError {}
 
 const ABSENT = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK', 'EHOSTUNREACH', 'ENOTFOUND', 'ETIMEDOUT'])

@@ -86,7 +86,7 @@ function runHelper(
       const failure = code === null ? `signal: ${signal}` : `exit status ${code}`
       resolve({ failure: code === 0 ? undefined : failure, output: Buffer.concat(chunks).toString('utf8').trim() })
     })
-    child.stdin.on('error', () => {}) // a helper may exit without reading: its exit code tells
+    child.stdin.on('error', () => {}) // a helper may exit without reading; its exit code shows any failure
     child.stdin.end(server)
   })
 }

@@ -58,7 +58,7 @@ export class DaemonLink {
     })
   }
 
-  /** A local socket does without dial.ts, which loads TLS and child processes. */
+  /** A local socket does not need dial.ts, which loads the modules for TLS and child processes. */
   async #newTarget(): Promise<RequestTarget> {
     if (!this.#isTls && this.host.startsWith('unix://'))
       return { socketPath: this.host.slice('unix://'.length), servername: '' }
@@ -161,7 +161,7 @@ function withQuery({ path, query = {}, filters }: ApiRequest): string {
   return pairs.length === 0 ? path : `${path}?${new URLSearchParams(pairs)}`
 }
 
-/** A pool of ssh connections has only a few. Endless answers would take them all, and every other request would wait for ever. */
+/** Takes the connection out of the ssh pool. The pool is small, so endless answers would fill it and block all other requests. */
 function leavePool(sent: ClientRequest, socket: Duplex): void {
   sent.shouldKeepAlive = false
   socket.emit('agentRemove')

@@ -1,5 +1,5 @@
-// Sends each request to a manager of the context that answers. A request goes to a second manager only if that cannot do harm: it is
-// a read, or none of it has left this machine.
+// Sends each request to a manager of the context that answers. A request goes to a second manager only if that is safe: the request only
+// reads, or no byte of it was sent.
 
 import { IncomingMessage } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
@@ -15,7 +15,7 @@ export interface WholeAnswer extends Pick<IncomingMessage, 'statusCode' | 'statu
   readonly body: string
 }
 
-/** After this time without an answer, the manager must answer a ping within the same time, or another one takes its place. */
+/** After this time without an answer, the manager is pinged. If the ping also takes this long, another manager is tried. */
 const DOUBT_MS = 2_000
 
 export class Failover {
@@ -77,7 +77,7 @@ export class Failover {
     }
   }
 
-  /** Abandons a request whose packets seem to vanish, as soon as another manager answers. */
+  /** Abandons a request to an unresponsive manager as soon as another manager answers. */
   async #doubt(
     link: DaemonLink,
     settled: AbortSignal,
@@ -106,14 +106,14 @@ export class Failover {
     return this.#chosen
   }
 
-  /** A refusal counts as an answer: another manager would only accept a revoked certificate because it has not heard of it yet. */
+  /** A refusal counts as an answer: another manager would accept a revoked certificate only if it has not learned of the revocation. */
   readonly #greet = async (link: DaemonLink, signal: AbortSignal): Promise<DaemonLink> => {
     const answer = await link.send({ method: 'GET', path: '/_ping', signal })
     if (!(answer instanceof IncomingMessage)) return link
     await readAll(answer)
     const { swarm = 'active/manager' } = answer.headers
     if (swarm !== 'active/manager') throw new ConnectionError(`it is not a manager (${String(swarm)})`)
-    // It wins only if no other manager answers in this time.
+    // A manager without a leader is delayed, so that it is chosen only if no other manager answers in this time.
     if (answer.headers[NO_LEADER_HEADER] !== undefined) await sleep(this.#clock, DOUBT_MS, signal)
     return link
   }

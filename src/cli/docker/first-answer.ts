@@ -1,16 +1,16 @@
-// Tries the managers of a context in order, without waiting for one whose packets vanish (as RFC 8305 tries addresses).
+// Tries the managers of a context in order, without waiting long for an unresponsive one (as RFC 8305 tries addresses).
 
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { limitText } from '../../lib/time/no-progress.ts'
 import { ConnectionError } from './connection-error.ts'
 
-/** How long a manager is tried alone. */
+/** How long a manager is tried before the next one is tried in parallel. */
 const HEAD_START_MS = 300
 const GIVE_UP_MS = 20_000
 
 /**
  * @param attempt must change nothing, because several run at once; `signal` aborts when another has won
- * @param headStartMs of the first candidate
+ * @param headStartMs how long the first candidate is tried alone
  * @throws {ConnectionError} with the reason of each candidate
  */
 export function firstAnswer<C extends { readonly host: string }, T>(

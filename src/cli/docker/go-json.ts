@@ -1,5 +1,5 @@
 // Reads Docker's settings as Go's JSON decoder does: only the first value counts, names of fields match in any case, null is like absent,
-// and a value of the wrong type spoils only its own field.
+// and a value of the wrong type affects only its own field.
 
 import { errorMessage } from '../../lib/errors.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'

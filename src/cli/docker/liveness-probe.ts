@@ -1,10 +1,10 @@
-// Ends the requests to a daemon that is frozen, or behind a dead link: it neither answers nor closes its connections. A request may be
-// silent for a good reason, so its silence alone ends nothing. The daemon must also fail to answer a ping.
+// Ends the requests to a daemon that is frozen, or behind a dead link: it neither answers nor closes its connections. A request may be slow
+// for a good reason, so it is ended only if the daemon also fails to answer a ping.
 
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 const BEAT_MS = 20_000
-/** Beats are counted instead of time, so that a pause of this process, as after Ctrl-Z, counts as one beat. */
+/** Timer ticks ("beats") are counted instead of elapsed time, so that a pause of this process, as after Ctrl-Z, counts as one beat. */
 const SILENT_BEATS = 6
 export const SILENCE_MS: number = BEAT_MS * SILENT_BEATS
 
@@ -22,12 +22,12 @@ export class LivenessProbe {
     this.#ping = ping
   }
 
-  /** It stays true, so that a command with many requests waits only once. */
+  /** Once true, it stays true, so that a command with many requests waits only once. */
   get hasStopped(): boolean {
     return this.#silentBeats >= SILENT_BEATS
   }
 
-  /** Any byte from the daemon shows that it runs. */
+  /** Call this for any data from the daemon, which proves that the daemon is alive. */
   readonly hear = (): void => {
     if (!this.hasStopped) this.#silentBeats = 0
   }
@@ -57,7 +57,7 @@ export class LivenessProbe {
 
   async #probe(): Promise<void> {
     this.#pinging = new AbortController()
-    // A ping that fails is one more silent beat.
+    // A failed ping counts as one more beat without an answer.
     await this.#ping(this.#pinging.signal).then(this.hear, () => {})
     this.#pinging = undefined
   }

@@ -38,7 +38,7 @@ function fromVariable({ environment, stderr }: Settings, server: string): Regist
   }
 }
 
-/** Stricter than config.json: any field but `auths` and `auth` spoils the whole variable. @throws {ValueError} */
+/** Stricter than config.json: any field but `auths` and `auth` makes the variable invalid. @throws {ValueError} */
 function loginsInVariable(text: string): ReadonlyMap<string, RegistryLogin> {
   const { value, rest } = firstJsonValue(text)
   const problems: string[] = []
@@ -65,7 +65,7 @@ async function fromStore({ config, environment, stderr }: Settings, server: stri
   const isUnset = !config.credsStore && !config.credHelpers?.size && !config.auths?.size
   const helper = isUnset ? defaultHelper(environment) : (config.credHelpers?.get(server) ?? config.credsStore)
   if (!helper) return inFile
-  // Helpers have no field for this token.
+  // Credential helpers have no field for `registrytoken`, so it comes from config.json.
   return { registrytoken: inFile.registrytoken ?? '', ...(await askHelper(helper, server, environment, stderr)) }
 }
 

@@ -15,13 +15,13 @@ export interface RegistryAccess {
   readonly login: RegistryLogin
   /** Folders like /etc/docker/certs.d, with one folder for each registry. */
   readonly certsFolders: readonly string[]
-  /** Files with the machine's authorities. The first that exists counts. */
+  /** Files with the machine's CA certificates. The first that exists is used. */
   readonly trustFiles: readonly string[]
   readonly connect: (port: number, host: string) => Socket
 }
 
 interface Answer {
-  /** who answered, after all redirects */
+  /** the URL that answered, after all redirects */
   readonly url: URL
   readonly status: number
   readonly headers: IncomingHttpHeaders
@@ -49,7 +49,7 @@ export class RegistryReader {
   #base: URL
   #authorization: string | undefined
 
-  /** @param path of the repository, such as "library/nginx" */
+  /** @param path the repository's path, such as "library/nginx" */
   constructor(domain: string, path: string, access: RegistryAccess, signal: AbortSignal) {
     this.#path = path
     this.#access = access
@@ -68,7 +68,7 @@ export class RegistryReader {
       this.#base = new URL(`http://${this.#address}`)
       return get()
     })
-    // The target of a redirect must not choose the server that gets the login.
+    // Only the registry's own 401 leads to a login, so that a redirect's target cannot choose the server that gets the credentials.
     if (answer.status === 401 && answer.url.origin === this.#base.origin) {
       this.#authorization = await this.#logIn(answer.headers['www-authenticate'] ?? '')
       if (this.#authorization !== undefined) answer = await get()
@@ -76,7 +76,7 @@ export class RegistryReader {
     return bodyOf(answer)
   }
 
-  /** The Authorization header that meets the challenge; undefined if the login has nothing for it. */
+  /** The Authorization header that answers the challenge; undefined if the login has no suitable credentials. */
   async #logIn(challenge: string): Promise<string | undefined> {
     const { username, password, identitytoken, registrytoken } = this.#access.login
     const basic = password ? `Basic ${Buffer.from(`${username ?? ''}:${password}`).toString('base64')}` : undefined
@@ -101,7 +101,7 @@ export class RegistryReader {
     return `Bearer ${granted}`
   }
 
-  /** Only the origin of `first` gets the question's credentials and the client's certificate. */
+  /** Follows redirects. Only the origin of `first` gets the request's credentials and the client's certificate. */
   async #follow(first: URL, question: Question): Promise<Answer> {
     const { cert, key, ...authorities } = this.#certificates
     let url = first
@@ -177,7 +177,7 @@ function isLoopback({ hostname }: URL): boolean {
   return hostname === 'localhost' || hostname === '[::1]' || (isIP(hostname) === 4 && hostname.startsWith('127.'))
 }
 
-/** In a registry's folder, `*.crt` are authorities, and `NAME.cert` with `NAME.key` is the client's certificate. */
+/** In a registry's folder, `*.crt` are CA certificates, and `NAME.cert` with `NAME.key` is the client's certificate. */
 function certificatesOf(domain: string, { certsFolders, trustFiles }: RegistryAccess): SecureContextOptions {
   try {
     const folders = certsFolders.map((folder) => join(folder, domain)).filter((folder) => existsSync(folder))

@@ -1,4 +1,4 @@
-// Tells whether the user is confined by a role, for messages that would otherwise advise what he may not do.
+// Finds out whether the user has a restricted role, so that messages do not advise something that the role forbids.
 
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { type ApiClient, DaemonError } from './client.ts'

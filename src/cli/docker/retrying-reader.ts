@@ -6,9 +6,9 @@ import { DaemonError } from './client.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
 
 const TIMEOUT_MS = 15_000
-/** A daemon that takes longer for a read has stood still. */
+/** A read that takes longer than this counts as a stall of the daemon. */
 const SLOW_READ_MS = 5_000
-/** not implemented, and no room */
+/** Statuses that a retry does not fix: Not Implemented, and Insufficient Storage. */
 const LASTING: ReadonlySet<number> = new Set([501, 507])
 
 /**
@@ -26,7 +26,7 @@ export class RetryingReader {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Leaves out the daemon's stalls, in which the cluster could make no progress. */
+  /** A clock that excludes the daemon's stalls, during which the cluster could make no progress. */
   nowMs(): number {
     return this.#clock.nowMs() - this.#stalledMs
   }

@@ -7,7 +7,7 @@ export function isUnknownRoute(error: unknown): boolean {
   return error instanceof DaemonError && error.message.endsWith('page not found')
 }
 
-/** The same for a request that every role may send. A daemon leaves the requests that it does not know to admins. */
+/** The same for a request that every role may send. A daemon refuses unknown requests to non-admins with "may not administer". */
 export function isUnknownOpenRoute(error: unknown): boolean {
   return isUnknownRoute(error) || (error instanceof DaemonError && error.message.includes('may not administer'))
 }

@@ -9,9 +9,9 @@ import type { Environment } from '../line/flag.ts'
 export interface BuildCall {
   readonly flags: readonly string[]
   readonly context: string
-  /** the values of secrets, which must not be in the list of processes */
+  /** the values of secrets, which as arguments would be visible in the process list */
   readonly environment: Environment
-  /** for standard input */
+  /** the Dockerfile's text, if it is passed on standard input */
   readonly dockerfile: string | undefined
 }
 

@@ -1,4 +1,4 @@
-// Builds the image of one service, and names it by its content. It changes nothing in the cluster; send-image.ts does.
+// Builds the image of one service, and names it by its content. send-image.ts then sends it to the cluster.
 
 import { builtImageName, builtRepository } from '../../api/images/built-image.ts'
 import { fingerprint, type ImageContent, inspectedContent } from '../../api/images/image-content.ts'
@@ -23,7 +23,7 @@ export interface BuildSite {
   readonly client: ApiClient
   readonly stack: string
   readonly builder: Builder
-  /** for a service that names none */
+  /** the default for a service that names no platform */
   readonly platform: string
   /** shows the builder's output only if it fails, and no progress */
   readonly isQuiet: boolean
@@ -37,13 +37,13 @@ export interface BuiltService {
 }
 
 export interface BuiltVariant {
-  /** on the builder's engine */
+  /** the image's id on the builder's engine */
   readonly id: string
   readonly name: string
   readonly content: ImageContent
 }
 
-/** Checks that the cluster will take the stack's images, and finds the builder. @throws {CliError} */
+/** Checks that the cluster will accept the stack's images, and finds the builder. @throws {CliError} */
 export async function openBuildSite(
   context: Context,
   client: ApiClient,
@@ -90,7 +90,7 @@ export async function buildService(
   return { service, image: builtImageName({ repository, fingerprints }), variants }
 }
 
-/** @throws {ComposeError} for all that is wrong in the service's `build` */
+/** @throws {ComposeError} for any mistake in the service's `build` */
 export function recipeOf(
   model: ComposeModel,
   service: string,
@@ -128,12 +128,12 @@ async function runBuild(
 ): Promise<Pick<BuiltVariant, 'id' | 'content'>> {
   if (!isQuiet) context.stderr.write(`Building ${service} for ${platform}\n`)
   const repository = builtRepository(stack, service)
-  // Another build may move a shared tag, and with containerd's store --iidfile can name an id that the engine does not know.
+  // A unique tag: another build may move a shared one, and with containerd's store, --iidfile can give an id that the engine lacks.
   const own = `${repository}:new-${new SystemRandom().id()}`
   const words = [
     ...(builder.hasBuildx ? ['buildx', 'build', '--load'] : ['build']),
     `--tag=${own}`,
-    // This tag keeps the last build, which is the cache of the next, from `docker image prune`.
+    // This tag protects the last build from `docker image prune`, because the next build uses it as its cache.
     `--tag=${repository}:last-${platform.replaceAll('/', '-')}`,
     ...(platform === builder.platform ? [] : [`--platform=${platform}`]),
     ...call.flags,

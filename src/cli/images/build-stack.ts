@@ -12,13 +12,13 @@ import { sendImage } from './send-image.ts'
 export interface BuiltStack {
   /** the given services, with the built images */
   readonly services: readonly WantedService[]
-  /** brings the images to the nodes */
+  /** sends the images to the nodes */
   readonly send: () => Promise<void>
 }
 
 /**
- * The model as it is deployed with --build. A service with `build` has an image that only holds the place of the built one, and no pull
- * policy. A secret that only builds use does not enter the cluster.
+ * The model as it is deployed with --build. A service with `build` gets a placeholder image and no pull policy. Secrets that only builds
+ * use are not sent to the cluster.
  */
 export function modelForBuilds(stack: string, model: ComposeModel): ComposeModel {
   const all = [...model.services.values()]
@@ -33,8 +33,8 @@ export function modelForBuilds(stack: string, model: ComposeModel): ComposeModel
 }
 
 /**
- * Builds those of `wanted` that have `build`.
- * @param model as the files have it
+ * Builds the services in `wanted` that have `build`.
+ * @param model the unchanged model of the Compose files
  * @throws {CliError | ComposeError}
  */
 export async function buildStack(

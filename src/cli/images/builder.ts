@@ -1,4 +1,4 @@
-// Runs the docker CLI, which knows BuildKit, .dockerignore and the user's logins. Its arguments never pass a shell.
+// Runs the docker CLI, which knows BuildKit, .dockerignore and the user's logins. No shell is involved.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,13 +10,13 @@ import type { Environment } from '../line/flag.ts'
 export interface Builder {
   readonly environment: Environment
   readonly hasBuildx: boolean
-  /** of the engine, as in `linux/amd64` */
+  /** the engine's platform, such as `linux/amd64` */
   readonly platform: string
 }
 
 export interface DockerRun {
   readonly input?: string | undefined
-  /** gets all output as it comes */
+  /** receives all output as it arrives */
   readonly shown?: Writable | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -43,8 +43,8 @@ const FIRST_WITHOUT_BUILDKIT = 23
 const THIS_MACHINE: Environment = { DOCKER_HOST: '', DOCKER_TLS: '', DOCKER_TLS_VERIFY: '', DOCKER_CONTEXT: 'default' }
 
 /**
- * Finds the engine that `docker build` would use. But DOCKER_HOST and contexts also select the cluster: if they lead to a swarmd, this
- * machine's engine comes first.
+ * Finds the engine that `docker build` would use. DOCKER_HOST and contexts also select the cluster, so if they point to a swarmd, this
+ * machine's engine is preferred.
  * @param mayUseCluster whether the cluster lets the user build on a manager
  * @throws {CliError} if no engine answers
  */
@@ -57,7 +57,7 @@ export async function findBuilder(given: Environment, mayUseCluster: () => Promi
   const hasBuildx = given.DOCKER_BUILDKIT !== '0' && (await runDocker(environment, ['buildx', 'version'])).isOk
   const hasOwnBuildKit = Number.parseInt(Client?.Version ?? '', 10) < FIRST_WITHOUT_BUILDKIT
   return {
-    // An attestation has the time of the build, and no node needs it.
+    // Attestations are turned off: they contain the time of the build, and no node needs them.
     environment: {
       ...(hasOwnBuildKit && { DOCKER_BUILDKIT: '1' }),
       ...environment,

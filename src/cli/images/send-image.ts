@@ -1,5 +1,5 @@
-// Brings a built image to the cluster: to the manager that swarmctl talks to, and from there to the nodes. Each gets only the layers
-// that it lacks.
+// Sends a built image to the cluster: to the manager that swarmctl talks to, and from there to the nodes. Each gets only the layers that it
+// lacks.
 
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -11,7 +11,7 @@ import { mustDocker } from './builder.ts'
 import { inTemporaryFolder } from './temporary-folder.ts'
 import { readSavedImage, uploadArchive } from './upload-archive.ts'
 
-/** A node that does not take the image causes only a warning: it asks for the image if it gets a task. @throws {CliError} */
+/** A failed push to a node causes only a warning, because the node asks for the image when it gets a task. @throws {CliError} */
 export async function sendImage(site: BuildSite, { service, image, variants }: BuiltService): Promise<void> {
   const { context, client, stack, isQuiet } = site
   const say = (line: PushLine): void => {

@@ -1,4 +1,4 @@
-// A folder that only this user can read, for the time of one piece of work.
+// A temporary folder that only this user can read.
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

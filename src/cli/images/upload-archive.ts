@@ -1,4 +1,4 @@
-// Makes the file of `docker save` into the upload of a built image (see UPLOAD_HEAD).
+// Converts the output of `docker save` into the upload format for a built image (see UPLOAD_HEAD).
 
 import { createReadStream } from 'node:fs'
 import { posix } from 'node:path'
@@ -15,11 +15,11 @@ import { CliError } from '../line/cli-error.ts'
 export interface SavedImage {
   readonly file: string
   readonly head: UploadHead
-  /** of each layer in the file */
+  /** the path of each layer in the archive */
   readonly paths: readonly string[]
 }
 
-/** @param diffIds of the image's layers @throws {CliError} if the file lacks a part of the image, or the image is too large */
+/** @param diffIds the DiffIDs of the image's layers @throws {CliError} if the file lacks a part of the image, or the image is too large */
 export async function readSavedImage(file: string, diffIds: readonly string[]): Promise<SavedImage> {
   const [sizes, links, documents] = [new Map<string, number>(), new Map<string, string>(), new Map<string, Buffer>()]
   for await (const { header, body } of entriesOf(file)) {
@@ -38,7 +38,7 @@ export async function readSavedImage(file: string, diffIds: readonly string[]): 
   if (!config || paths.length !== diffIds.length || !paths.every((path) => sizes.has(path))) {
     throw new CliError("the builder's engine does not export all layers of the image: `docker save` lacks some")
   }
-  // Engines before 25 name a layer's file otherwise, and never compress it.
+  // Engines before version 25 do not name a layer's file by its digest, and never compress it, so its DiffID is its digest.
   const Layers = paths.map((path, at) => ({
     Digest: path.startsWith('blobs/sha256/') ? `sha256:${posix.basename(path)}` : diffIds[at]!,
     Size: sizes.get(path)!,
@@ -59,7 +59,7 @@ export function uploadArchive({ file, head, paths }: SavedImage, common: number)
       if (layer && needed.delete(layer.Digest)) yield { name: layer.Digest, sizeBytes: layer.Size, data: body }
     }
   }
-  // The fastest level already saves most of what a higher one would.
+  // The fastest level compresses almost as well as the higher ones.
   const zipped = createGzip({ level: 1 })
   pipeline(tarStream(files(), 0), zipped).catch(() => {}) // the reader of `zipped` gets the error
   return zipped

@@ -1,4 +1,4 @@
-/** The exit code of a program that SIGPIPE has ended, such as docker. */
+/** The exit code of a program that SIGPIPE has ended, as happens to docker when its output pipe is closed. */
 export const BROKEN_PIPE = 141
 
 /** Ends the command: `message` is printed to stderr unchanged, and the process exits with `exitCode`. */

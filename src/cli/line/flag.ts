@@ -31,7 +31,7 @@ export interface Flag {
   readonly complete?: readonly string[] | ObjectKind | LabelChoice
 }
 
-/** `release`: a stack, and after it the numbers of its releases */
+/** `release` completes a stack's name first, and then the numbers of its releases */
 export type ObjectKind =
   | 'node'
   | 'service'

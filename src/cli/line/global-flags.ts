@@ -1,4 +1,4 @@
-// The flags before the name of the command. They select the daemon, the connection to it, and whose rights count.
+// The flags before the name of the command. They select the daemon, the connection to it, and the user whose rights apply.
 
 import type { Flag } from './flag.ts'
 import { listType, switchType, textType } from './flags.ts'

@@ -1,4 +1,4 @@
-// Turns a parser's refusal into the end of the command.
+// Converts a parser's ValueError into a CliError, which ends the command.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { CliError } from './cli-error.ts'

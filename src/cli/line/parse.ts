@@ -52,7 +52,7 @@ export function parse(
     const flag = own.find((each) => each.name === name)
     if (flag) values.set(name, accepted(flag, [texts].flat(), environment))
   }
-  // An invalid value stands before the mistake, so it is reported first.
+  // Thrown only now, so that an invalid value earlier on the command line is reported first.
   if (mistake !== undefined) throw new FlagError(mistake)
   return { flags: new Flags(values), operands: operands.map(String), helpWanted }
 }

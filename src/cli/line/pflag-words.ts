@@ -1,5 +1,5 @@
-// The rules of pflag for which yargs has no setting: `-abVALUE` is `-a -b VALUE`, a switch never takes the next word,
-// the line ends at `--help` or at the first mistake, and each mistake has its text. All other words pass as typed.
+// The rules of pflag for which yargs has no setting: `-abVALUE` is `-a -b VALUE`, a switch never takes the next word, parsing stops at
+// `--help` or at the first error, and errors have pflag's texts. All other words are left unchanged.
 
 import { suggestionList, suggestions } from '../../lib/text/suggest.ts'
 import type { Flag } from './flag.ts'
@@ -8,10 +8,10 @@ import { switchType } from './flags.ts'
 export const HELP: Flag = { name: 'help', type: switchType, help: '' }
 
 export interface PflagWords {
-  /** The words up to the end of the line, such that yargs reads them as pflag does. */
+  /** The words up to where parsing stops, rewritten so that yargs reads them as pflag does. */
   readonly readable: readonly string[]
   readonly helpWanted: boolean
-  /** pflag's message for the word at which the line ends. */
+  /** pflag's error message for the word at which parsing has stopped. */
   readonly mistake?: string
 }
 

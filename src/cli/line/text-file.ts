@@ -12,7 +12,7 @@ const AS_UTF8 = 'save the file as UTF-8'
 /** The characters 0x80 to 0x9F of Windows-1252. Its other characters are the same as in Latin-1. */
 const WINDOWS_LETTERS = '€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ'
 
-/** Gets a text with U+FFFD for each byte that is not UTF-8, and says whether these stand only where they have no effect. */
+/** Gets a text in which U+FFFD replaces each invalid byte, and returns whether all of these are in places that have no effect. */
 export type IsHarmless = (damaged: string) => boolean
 
 /** For files in which a line that begins with # is a comment. */

@@ -7,7 +7,7 @@ import { encodeJson } from './format/json.ts'
 import { compileFormat } from './format/render.ts'
 import { fromJson } from './shapes/shape.ts'
 
-/** @param typeName stands in the errors of templates */
+/** @param typeName appears in the error messages of templates */
 export function formatAnswer(typeName: string, answer: object, format: string, exitCode = 1): string {
   const fields = new Map<string, Value>(Object.entries(answer).map(([key, value]) => [key, fromJson(value)]))
   return formatValue(new GoStruct(typeName, fields, { encode: () => encodeJson(fields) }), format, exitCode)

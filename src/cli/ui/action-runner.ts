@@ -1,4 +1,4 @@
-// Executes the page's actions. Each one is a process of swarmctl, so it does what the same command does in a terminal.
+// Executes the web page's actions. Each runs as a swarmctl process, so it behaves like the same command in a terminal.
 
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -17,7 +17,7 @@ export interface ActionRunnerOptions {
   /** swarmctl with its global flags */
   readonly program: readonly string[]
   readonly environment: Environment
-  /** only the user can read it */
+  /** a folder that only the user can read */
   readonly folder: string
 }
 
@@ -33,7 +33,7 @@ export class ActionRunner {
   #running = 0
 
   constructor(options: ActionRunnerOptions) {
-    // It would select services of a file without the user seeing it.
+    // COMPOSE_PROFILES is removed, because it would select services of a file without the user seeing it.
     const { COMPOSE_PROFILES: _profiles, ...environment } = options.environment
     this.#options = { ...options, environment }
   }

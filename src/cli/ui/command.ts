@@ -18,7 +18,7 @@ import { openBrowser } from './open-browser.ts'
 import { bundledPage } from './page-files.ts'
 import { PageServer } from './page-server.ts'
 
-/** How long the end waits for shells to be hung up, and then for connections to close. */
+/** At exit: how long to wait for the shells to end (END_MS), and then for connections to close (LAST_MS). */
 const END_MS = 5_000
 const LAST_MS = 200
 

@@ -1,4 +1,4 @@
-// The way from `swarmctl ui` to the cluster. Unlike other commands, this one runs for days, and its daemon may go and return.
+// The connection from `swarmctl ui` to the cluster. Unlike other commands, this one runs for days, so its daemon may stop and restart.
 
 import { resolve } from 'node:path'
 import type { PageSession } from '../../api/page/protocol.ts'
@@ -19,7 +19,7 @@ const PATH_VARIABLES = ['DOCKER_CONFIG', 'DOCKER_CERT_PATH']
 
 export class Connection {
   readonly session: PageSession
-  /** With these, a command reaches the same cluster from any folder, even after `docker context use`. */
+  /** With these flags and variables, a command reaches the same cluster from any folder, even after `docker context use`. */
   readonly fixedFlags: readonly string[]
   readonly fixedEnvironment: Environment
   readonly #address: Address
@@ -43,7 +43,7 @@ export class Connection {
     this.session = { connection, flags: isImplied ? others : this.fixedFlags, version: VERSION }
   }
 
-  /** A client remembers a failed greeting or a frozen daemon for good, so the next request gets a new client. */
+  /** A client never recovers from a failed first ping or a frozen daemon, so after such an error the next request gets a new client. */
   async use<T>(request: (client: ApiClient) => Promise<T>): Promise<T> {
     const client = this.#client
     let isGreeted = false
@@ -74,7 +74,7 @@ export class Connection {
     } catch (error) {
       if (!(error instanceof DaemonError)) throw error
       if (error.status === 404) throw new CliError(`the swarmd at ${host} is too old for the page: upgrade it`)
-      // The page says this itself, and goes on when there is a leader.
+      // A missing leader is not fatal: the page reports it, and continues when there is a leader.
       if (!/does not have a leader|reaches no leader/.test(error.message)) throw error
     }
   }

@@ -3,12 +3,12 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 
-/** A site can make its own name lead to 127.0.0.1 (DNS rebinding). The port may be any, because an ssh tunnel has its own. */
+/** A site can make its own name resolve to 127.0.0.1 (DNS rebinding). Any port is accepted, because an ssh tunnel may use another. */
 export function isOwnHost({ host = '' }: IncomingHttpHeaders): boolean {
   return /^(localhost|127\.0\.0\.1|\[::1\])(:\d{1,5})?$/i.test(host)
 }
 
-/** `none` is an address that the user has typed. Another port of this host is `same-site`, and not ours. */
+/** `none` means that the user has typed the address. `same-site` is refused, because it includes other ports of this host. */
 export function isOwnOrigin({ host, origin, 'sec-fetch-site': site = 'none' }: IncomingHttpHeaders): boolean {
   return (origin === undefined || origin === `http://${host}`) && (site === 'none' || site === 'same-origin')
 }
@@ -18,7 +18,7 @@ export function isSecret(given: string, secret: string): boolean {
   return timingSafeEqual(digest(given), digest(secret))
 }
 
-/** What the page shows, and nothing that hands out tokens, keys or data. `*` is one name or id. */
+/** The API paths that the page may read. None returns tokens, keys or data. `*` is one name or id. */
 const READABLE: readonly (readonly string[])[] = [
   'swarmd/whoami',
   'swarmd/overview',
@@ -43,7 +43,7 @@ const READABLE: readonly (readonly string[])[] = [
 
 /**
  * @param target a path without its first slash, and maybe a query
- * @returns the request for the daemon, encoded anew; undefined if the page may not read it
+ * @returns the request for the daemon, re-encoded; undefined if the page may not read it
  */
 export function readablePath(target: string): string | undefined {
   const [, path = '', query] = /^([^?]*)(?:\?(.*))?$/s.exec(target) ?? []
@@ -54,7 +54,7 @@ export function readablePath(target: string): string | undefined {
   return `/${parts.map(encodeURIComponent).join('/')}${query ? `?${new URLSearchParams(query)}` : ''}`
 }
 
-/** Empty unless the segment stays one name, however often a server decodes it. */
+/** Returns the decoded segment, or '' if it could change the path, even if a server decodes it more than once. */
 function nameIn(segment: string): string {
   try {
     const name = decodeURIComponent(segment)

@@ -1,5 +1,5 @@
 // Opens the user's browser. Every user of a machine can read the arguments of a process, so the browser gets a private file, which
-// leads on to the page.
+// redirects to the page.
 
 import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ export function redirectHtml(address: string): string {
   return `<!doctype html><html lang="en"><title>swarmctl</title><meta http-equiv="refresh" content="0;url=${address}"></html>\n`
 }
 
-/** @param folder only the user can read it */
+/** @param folder a folder that only the user can read */
 export function openBrowser(
   address: string,
   folder: string,

@@ -24,7 +24,7 @@ export function bundledPage(): ReadonlyMap<string, PageFile> {
   return pageFiles(JSON.parse(SWARMCTL_PAGE) as Record<string, string>)
 }
 
-/** @param texts by the names of the files */
+/** @param texts the contents of the files, by file name */
 export function pageFiles(texts: Readonly<Record<string, string>>): ReadonlyMap<string, PageFile> {
   return new Map(
     Object.entries(texts).map(([name, text]) => [

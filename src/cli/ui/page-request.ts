@@ -8,7 +8,7 @@ import { CliError } from '../line/cli-error.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** It cannot be taken for a flag, nor for the `=` of `service scale`. */
+/** A valid name cannot be mistaken for a flag, and has no `=`, which `service scale` uses as a separator. */
 const NAME = /^[^-\s=\p{Cc}][^=\p{Cc}]{0,254}$/u
 const MAX_TERMINAL_CELLS = 65_535
 

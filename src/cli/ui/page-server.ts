@@ -40,7 +40,7 @@ const TOKEN_BYTES = 24
 export class PageServer {
   readonly #options: PageServerOptions
   readonly #token: string
-  /** The file that `openBrowser` writes is another origin. It may use this path once, which leads to the page. */
+  /** A one-time path that leads to the page. It is for the file that `openBrowser` writes, which has another origin. */
   #ticket: string | undefined
   readonly #http = createServer((request, response) => void this.#answer(request, response))
   readonly #sockets = new WebSocketServer({
@@ -58,7 +58,7 @@ export class PageServer {
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
   }
 
-  /** @returns the page's address, and one that leads to it once, from any origin */
+  /** @returns the page's address, and a one-time address that leads to it from any origin */
   async listen(port: number): Promise<{ readonly address: string; readonly entrance: string }> {
     try {
       await once(this.#http.listen(port, '127.0.0.1'), 'listening')

@@ -1,4 +1,4 @@
-// One WebSocket of the page, as the three kinds of streams use it. Both directions wait for their reader.
+// One WebSocket of the page, with backpressure in both directions. All three kinds of streams use it.
 
 import { on } from 'node:events'
 import type { WebSocket } from 'ws'
@@ -14,7 +14,7 @@ export class PageSocket {
 
   constructor(socket: WebSocket) {
     this.#socket = socket
-    // An error closes the socket, and nobody is left to be told.
+    // Errors are ignored: an error closes the socket, so it cannot be reported to the page.
     socket.on('error', () => {}).once('close', () => this.#closed.abort())
     this.#messages = on(socket, 'message', { close: ['close'], highWaterMark: QUEUED_MESSAGES })
   }

@@ -1,5 +1,5 @@
-// The page sends the text of a Compose file, without its folder and without the user's shell. Whatever the file would take from those
-// is missing, or would come from the machine of `swarmctl ui` without the user seeing it. So such a file is refused.
+// Refuses a Compose file that depends on local files or variables. The page sends only the file's text, without its folder or the user's
+// environment. Such values would be missing, or would silently come from the machine that runs `swarmctl ui`.
 
 import { loadCompose } from '../compose/load.ts'
 import type { ComposeModel } from '../compose/model.ts'
@@ -20,7 +20,7 @@ const FILE_KEYS = [
   'configs.*.file',
 ]
 
-/** No file can be in this folder, and it is so deep that a path with `..` stays below its start. */
+/** A base folder in which no file can exist. It is so deep that a relative path with `..` still stays below NOWHERE. */
 const NOWHERE = '/dev/null'
 const DIRECTORY = `${NOWHERE}${'/-'.repeat(100)}`
 
@@ -62,7 +62,7 @@ function nodesAt(node: Node | undefined, [key, ...rest]: readonly string[]): rea
   return children.flatMap((child) => nodesAt(child, rest))
 }
 
-/** These paths show only in the loaded file, where variables have their defaults and relative paths are absolute. */
+/** These paths are visible only in the loaded file, where variables have their defaults and relative paths are absolute. */
 function localUse({ services }: ComposeModel): string | undefined {
   for (const [name, { volumes = [], security_opt: options = [], keyAt, at }] of services) {
     const where = (key: string): string => `${place(keyAt.get(key) ?? at)}: service ${name}`

@@ -1,4 +1,4 @@
-// Serves one WebSocket of the page: reads its request, sends the data, and says how the stream has ended.
+// Serves one WebSocket of the page: reads its request, sends the data, and reports how the stream has ended.
 
 import type { WebSocket } from 'ws'
 import type { PageRequest } from '../../api/page/protocol.ts'
@@ -35,7 +35,7 @@ export async function serveStream(opened: WebSocket, sources: StreamSources): Pr
   }
 }
 
-/** A daemon's refusal is shown in its own words. */
+/** A daemon's error message is shown unchanged. */
 export function problemText(error: unknown): string {
   const code = errorCode(error instanceof ConnectionError ? error.cause : error)
   if (code === 'ECONNRESET' || code === 'EPIPE')
@@ -62,7 +62,7 @@ async function relay(target: string, socket: PageSocket, { connection, clock }: 
     const answer = await client.stream('GET', path, { signal: socket.closed, lasts: 'endless' })
     const own = Object.entries(answer.headers).filter(([name]) => name.startsWith('x-swarmd-'))
     socket.start({ headers: Object.fromEntries(own.map(([name, value]) => [name, String(value)])) })
-    // A frozen manager or a dead link closes nothing, and the page would look live.
+    // A frozen manager or a dead link does not close the connection, so without a timeout the page would look live.
     const giveUp = (): void => void answer.destroy(new ConnectionError('the manager does not answer any more'))
     const watch = () => (path.startsWith('/swarmd/overview') ? clock.setTimer(OVERVIEW_SILENCE_MS, giveUp) : undefined)
     let silence = watch()

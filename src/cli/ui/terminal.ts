@@ -11,7 +11,7 @@ import type { PageSocket } from './page-socket.ts'
 
 type TerminalRequest = Extract<PageRequest, { readonly kind: 'terminal' }>
 
-/** An engine lets a shell run on when its connection closes. So the shell first prints its process id, for the hang-up. */
+/** An engine leaves a shell running when its connection closes. So the shell first prints its process id, to be sent SIGHUP later. */
 const SHELL = 'echo $$; command -v bash >/dev/null && exec bash; exec sh'
 const MAX_GREETING_BYTES = 4_096
 const HANG_UP_MS = 5_000
@@ -35,7 +35,7 @@ export async function runTerminal(
     // The engine refuses the size of a shell that has just ended.
     await client.text('POST', `${exec}/resize`, { query, headers: CLUSTER_VIEW, signal: socket.closed }).catch(() => {})
   }
-  // A task that hangs must not keep a closed terminal, or Ctrl-C, waiting.
+  // A task that hangs must not block the closing of a terminal, or Ctrl-C.
   const late = new AbortController()
   const giveUp = (): void => {
     const timer = clock.setTimer(HANG_UP_MS, () => late.abort())
@@ -124,7 +124,7 @@ async function hangUp(
   exec: string,
   signal: AbortSignal,
 ): Promise<void> {
-  // After the shell's end, its process id may be another's.
+  // If the shell has ended, its process id may belong to another process.
   if (!(await inspect(client, exec, signal)).Running) return
   const kill = await createExec(client, taskId, `kill -HUP ${pid}`, {}, signal)
   await client.text('POST', `${kill}/start`, { headers: CLUSTER_VIEW, body: { Detach: true }, signal })

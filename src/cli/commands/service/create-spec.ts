@@ -303,7 +303,6 @@ function resources(flags: Flags): ResourceRequirements {
   }
 }
 
-/** --memory-swap and --memory-swappiness. */
 export function swapSettings(flags: Flags): Pick<ResourceRequirements, 'SwapBytes' | 'MemorySwappiness'> {
   const swap = flags.text('memory-swap')
   return {
@@ -312,7 +311,6 @@ export function swapSettings(flags: Flags): Pick<ResourceRequirements, 'SwapByte
   }
 }
 
-/** --log-driver with --log-opt. */
 export function logDriverSpec(flags: Flags): { readonly Name: string; readonly Options: Record<string, string> } {
   return { Name: flags.text('log-driver'), Options: keyValues(flags.list('log-opt')) }
 }

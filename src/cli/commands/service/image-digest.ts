@@ -23,9 +23,9 @@ export interface ImageOptions {
   readonly query: boolean
   /** The X-Registry-Auth header; '' without credentials. */
   readonly registryAuth: string
-  /** The service's present spec. If the look-up fails, its digest stays. */
+  /** The service's current spec. If the look-up fails, the digest in this spec is kept. */
   readonly deployed?: ServiceSpec | undefined
-  /** Shared by the look-ups of one command, so that it waits for a silent registry only once. */
+  /** Shared by the look-ups of one command, so that it waits only once for a registry that does not answer. */
   readonly silentRegistries?: Set<string>
 }
 
@@ -69,7 +69,7 @@ export async function resolveImage(
   return { spec: withImage(image), warning: digestWarning(image) + found.explanation }
 }
 
-/** An engine may wait for a silent registry for minutes, which is not worth it for a service that has a digest. */
+/** A look-up with a time limit, for a service that already has a digest: an engine may wait minutes for an unresponsive registry. */
 async function lookUpInTime(
   context: Context,
   client: ApiClient,
@@ -102,10 +102,10 @@ async function lookUp(
     return { kind: 'found', distribution }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    // An engine also answers 403, if the registry denies access. Roles below deployer cannot change an image.
+    // The role is checked because an engine also answers 403 if the registry denies access. Roles below deployer cannot change images.
     if (error instanceof DaemonError && error.status === 403 && (await restrictedRole(client)) === 'deployer')
       return await lookUpHere(context, image, registryAuth)
-    // Docker's text suits an image that only the nodes have. Whoever sends a login expects the registry to answer.
+    // Without a login, the image may exist only on the nodes, and Docker's text is enough. With a login, the user needs the cause.
     const cause = error.message.replace(/^Error response from daemon: /, '')
     return { kind: 'failed', cause, explanation: registryAuth === '' ? '' : `Cause: ${cause}\n` }
   }

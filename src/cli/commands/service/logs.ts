@@ -28,7 +28,7 @@ interface Target {
   readonly unknown?: string
 }
 
-/** A follower gets the logs from the leader, and cuts its client's stream when the leader's ends early. */
+/** A follower relays the logs from the leader, and aborts the client's stream if the leader's stream ends early. */
 const LOGS_CUT =
   'the connection to the daemon was lost, or your rights have changed, or the leader has changed: run the command again'
 
@@ -175,7 +175,7 @@ interface LineSource {
   readonly node: string
   readonly service: string
   readonly task: string
-  /** of a task that is no longer stored */
+  /** the name of a task that is no longer in the store */
   readonly keptName: string | undefined
   readonly keptSlot: string | undefined
 }
@@ -247,7 +247,7 @@ export class LineFormat {
     return `${serviceName}.${slot}${suffix}@${nodeName}${' '.repeat(Math.max(0, this.#width - slot.length))}`
   }
 
-  /** The store may forget a task of a crash loop while its lines are on their way. */
+  /** A task of a crash loop may be deleted from the store before its lines arrive. */
   async #slotOf(taskId: string): Promise<string> {
     const task = await orUndefined(this.#client.json<TaskJson>('GET', `/tasks/${taskId}`))
     return task ? String(task.Slot ?? 0) : '?'

@@ -12,7 +12,7 @@ async function run(context: Context, _flags: Flags, [service = '']: readonly str
   const client = await context.client()
   const path = `/services/${encodeURIComponent(service)}`
   const { Deleted, Missing } = await client.json<DeletedLogsJson>('DELETE', `/swarmd${path}/logs`)
-  // Whoever mistypes the name must not believe that the password is gone.
+  // A mistyped name must be an error: the user might otherwise believe that a log with a leaked password was deleted.
   if (Deleted === 0 && Missing.length === 0)
     await client.json('GET', path).catch((error: unknown) => {
       const isUnknown = error instanceof DaemonError && error.status === 404

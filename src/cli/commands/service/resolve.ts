@@ -40,7 +40,6 @@ export class Resolved {
     return this.#networkNames.get(mentioned) ?? mentioned
   }
 
-  /** The network's name and id. */
   networkNames(mentioned: string): readonly string[] {
     return [this.networkName(mentioned), this.network(mentioned)]
   }

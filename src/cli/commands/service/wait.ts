@@ -13,7 +13,7 @@ import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../wait-failure.ts'
 
 const POLL_MS = 200
-/** The line of a task may show the same reason, cut short. */
+/** Only this many characters of a reason are compared, because a task's progress line may show the same reason truncated. */
 const REPEATED_LENGTH = 16
 
 export interface WaitOptions extends WatchOptions {
@@ -93,7 +93,7 @@ export async function waitForService(context: Context, serviceId: string, option
   }
 }
 
-/** The tasks of earlier specs. One reading is enough, because only their failures count. */
+/** The tasks of earlier specs. They are read only once, because only their failures matter. */
 async function otherTasks(
   client: ApiClient,
   { ID }: ServiceJson,

@@ -19,12 +19,12 @@ export const buildFlag: Flag = {
 
 const building = () => import('../../images/build-stack.ts')
 
-/** The model of the files, as it is deployed with or without the flag. */
+/** Returns the Compose model to deploy: adapted for building with --build, and unchanged without it. */
 export async function modelToDeploy(flags: Flags, stack: string, files: ComposeModel): Promise<ComposeModel> {
   return flags.on('build') ? (await building()).modelForBuilds(stack, files) : files
 }
 
-/** Without the flag, the services stay as they are. */
+/** Without --build, the services are returned unchanged. */
 export async function buildImages(
   context: Context,
   client: ApiClient,
@@ -38,7 +38,7 @@ export async function buildImages(
 }
 
 /**
- * A plan's file has the names of its built images, but not the images. So they are built again, and must come out the same.
+ * A saved plan has the names of its built images, but not the images. So they are built again, and must be identical.
  * @returns a function that sends them
  */
 export async function buildPlannedImages(

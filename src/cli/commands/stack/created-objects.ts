@@ -121,12 +121,12 @@ export function payloadSpec(desired: DesiredStack, { Kind, Name, Base = '' }: Pl
   return { ...spec, Name, Labels: payloadLabels({ ...spec, Name: Base }, Name) }
 }
 
-/** After a lost connection, nobody knows what the daemon has done. */
+/** A lost connection is not a refusal, because the daemon may have applied the request. */
 export function isRefusal(error: unknown): error is CliError {
   return error instanceof CliError && !(error instanceof ConnectionError)
 }
 
-/** Puts `what` before the daemon's refusal. */
+/** Prefixes the daemon's error message with `what`. */
 export async function naming<T>(what: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer

@@ -42,7 +42,7 @@ interface Prepared {
   readonly desired: DesiredStack
   readonly plan: StackPlan
   readonly warnings: ReadonlyMap<string, string>
-  /** brings the images of --build to the nodes */
+  /** sends the images of --build to the nodes */
   readonly sendImages: () => Promise<void>
 }
 
@@ -89,7 +89,6 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   if (hasChanges(plan)) throw new CliError('', CHANGES_EXIT_CODE)
 }
 
-/** Makes a plan from the compose files. */
 async function prepare(
   context: Context,
   client: ApiClient,

@@ -26,14 +26,14 @@ export interface DesiredStack {
   /** Sorted by name. */
   readonly services: readonly WantedService[]
   readonly prune: boolean
-  /** as the files say */
+  /** the setting in the Compose files */
   readonly rollsBackOnFailure?: boolean
 }
 
 export interface Selection {
   /** Deploys just these services and the objects that they need. Empty: all services. */
   readonly only: readonly string[]
-  /** The full names of the stack's services. The chosen ones keep their dependencies on these. */
+  /** The full names of the stack's existing services. The selected services keep their dependencies on these. */
   readonly existing?: ReadonlySet<string>
   readonly prune: boolean
   readonly keepsScale?: boolean

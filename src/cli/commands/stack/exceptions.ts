@@ -1,4 +1,4 @@
-// `stack allow`, `stack disallow` and `stack exceptions`: what the deployers of a stack may use beyond the stack.
+// `stack allow`, `stack disallow` and `stack exceptions`: what a stack's deployers may use outside that stack.
 
 import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/rbac/exceptions-json.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'

@@ -52,7 +52,7 @@ export function refuseLostAccess(wanted: readonly WantedService[], current: read
   )
 }
 
-/** A privileged hook stays, so the cluster refuses the service: it must not start without its hooks. */
+/** Privileged hooks are not removed, because a service must not start without its hooks. The cluster then refuses the service. */
 function harmless(labels: Labels): { readonly labels: Labels; readonly names: readonly string[] } {
   const powerful = Object.entries(labels).filter(
     ([label, value]) => label.startsWith(CONTAINER_LABEL_PREFIX) && powerfulLabel({ [label]: value }),

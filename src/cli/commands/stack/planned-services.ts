@@ -1,4 +1,4 @@
-// Makes the final spec of each service of a plan: with the values that it keeps, and with the ids of its secrets and configs.
+// Builds the final spec of each service in a plan: adds the values kept from the current spec, and the ids of secrets and configs.
 
 import type { SecretJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -89,8 +89,8 @@ interface Found {
 }
 
 /**
- * The secrets or configs by their names in the files: "st_key" may find "st_key.2". Only external ones are looked up by name, because
- * another deployment may have given a name of this stack to other contents.
+ * The secrets or configs by their names in the Compose files: "st_key" may map to "st_key.2". Only external objects are looked up by name,
+ * because another deployment may have reused one of this stack's names for other contents.
  */
 async function objectsByName(
   client: ApiClient,

@@ -49,7 +49,7 @@ export async function removeStacks(context: Context, flags: Flags, stacks: reado
 
 /** Removes all objects of the stack and prints errors. @returns false if an object could not be removed */
 async function removeStack(context: Context, client: ApiClient, stack: string, wait: boolean): Promise<boolean> {
-  // First, because a running release would create services again.
+  // The releases are removed first, because a running release would create services again.
   await new StackReleases(client, context.clock, stack).remove()
   const services = await stackServices(client, stack)
   const networks = (await stackNetworks(client, stack)).map(

@@ -1,4 +1,4 @@
-// Without --prune, a service that was renamed in its file runs on under its old name, and both write to its volumes.
+// Warns if a service was renamed in its file: without --prune, the old service keeps running, and both write to the same volumes.
 
 import { writtenVolumes } from '../../../api/data-mounts.ts'
 import { isStepJobName } from '../../../api/hooks/step-job.ts'

@@ -64,7 +64,7 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
   await (asRelease ? restoreAsRelease : restoreOneByOne)(context, client, backup)
 }
 
-/** Whether the leader restores the services as a release, which runs no migration again. */
+/** Whether the leader can restore the services as a release, which does not run migrations again. */
 async function takesRestore(client: ApiClient, { stack, services }: StackBackup): Promise<boolean> {
   const nothing = { Networks: [], Secrets: [], Configs: [], Services: [], Prune: false }
   const { Surplus, Base } = await makePlan(client, stack, nothing)
@@ -73,7 +73,7 @@ async function takesRestore(client: ApiClient, { stack, services }: StackBackup)
   return Surplus !== undefined && count <= LIMITS.releaseServices
 }
 
-/** Returns when the services exist, without a wait for their tasks. */
+/** Returns when the services exist, without waiting for their tasks. */
 async function restoreAsRelease(context: Context, client: ApiClient, backup: StackBackup): Promise<void> {
   const missing = backup.objects.filter(backup.isMissing)
   const payloads = (kind: Kind) => missing.filter((one) => one.kind === kind).map(({ spec }) => ({ Spec: spec }))

@@ -25,7 +25,7 @@ export class ServiceWait {
   #outcome = 'converged'
   stage: Stage = { kind: 'coming', why: '' }
   line = 'waiting'
-  /** the service's version at the first reading; 0 before it */
+  /** the service's version when it was first read; 0 until then */
   sinceIndex = 0
 
   constructor({ id, name, before }: Deployed, hasDeadline: boolean) {

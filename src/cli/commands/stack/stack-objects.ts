@@ -12,7 +12,6 @@ export function checkStackName(name: string): void {
   if (/^[\s"']*$/u.test(name)) throw new CliError(`invalid stack name: ${quote(name)}`)
 }
 
-/** Adds the stack's label to the user's filters. */
 export function stackFilters(stack: string, filters: Filters = {}): Filters {
   return { ...filters, label: { ...filters.label, [`${STACK_LABEL}=${stack}`]: true } }
 }

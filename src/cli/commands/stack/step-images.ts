@@ -15,7 +15,7 @@ interface StepImageOptions extends Omit<ImageOptions, 'query' | 'registryAuth'> 
   readonly sendAuth: boolean
 }
 
-/** Where the registry is not asked or does not answer, a step keeps its deployed digest. Otherwise the same file would run the steps again. */
+/** If the registry is not asked or does not answer, a step keeps its deployed digest, so that an unchanged file does not rerun it. */
 export async function pinStepImages(
   context: Context,
   client: ApiClient,

@@ -16,7 +16,7 @@ export const POLL_MS = 200
 
 export interface WaitOptions {
   readonly quiet: boolean
-  /** 0: the wait ends only when the services stand still. */
+  /** 0: no timeout; the wait fails only if the services make no progress. */
   readonly timeoutMs: number
 }
 
@@ -74,7 +74,7 @@ export function lateLines(
   ]
 }
 
-/** Docker's answer to Ctrl-C. */
+/** Docker's message after Ctrl-C. */
 export function backgroundText(stack: string): string {
   const look = stack === ANY_STACK ? 'service ls' : `stack ps ${stack}`
   return `Operation continuing in background.\nUse \`${PROGRAM} ${look}\` to check progress.`

@@ -1,12 +1,12 @@
 // A plot in one line of text.
 
 const BARS = '▁▂▃▄▅▆▇█'
-/** A blank would look like the end of the column. */
+/** Marks a missing value. A blank would look like the end of the column. */
 const GAP = '·'
 
 /**
  * Each character shows the highest of its values, so that no peak is lost. The scale runs from 0 to the highest value.
- * @param leastTop keeps the noise of an idle task from filling the height
+ * @param leastTop minimum for the top of the scale, so that the noise of an idle task stays small
  */
 export function sparkline(values: readonly (number | null)[], width: number, leastTop: number): string {
   const top = Math.max(leastTop, highest(values) ?? 0)

@@ -21,7 +21,7 @@ type Order = (typeof ORDERS)[number]
 /** In an outage of a large cluster, a line for each node would push the table off the screen. */
 const MAX_NAMED_NODES = 10
 
-/** Rows with more come first. */
+/** Sort keys. Rows with a higher value come first. */
 const WEIGHTS: Readonly<Record<Order, (row: UsageRowJson) => number>> = {
   name: () => 0,
   cpu: (row) => (row.Series?.Mean ?? row).Cores,

@@ -1,4 +1,4 @@
-// Asks the daemon for the status. A daemon that cannot give one is the first thing that is wrong, so the error says what it is.
+// Asks the daemon for the status. If the daemon cannot answer, that is itself the problem to report, so the error explains why.
 
 import type { StatusJson } from '../../../api/observe/problems.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -10,7 +10,7 @@ import { isUnknownRoute } from '../../docker/unknown-route.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 
-/** A manager answers sooner, even without a leader. */
+/** After this time, a note says that the daemon does not answer. A working manager answers sooner, even without a leader. */
 const SILENCE_NOTE_MS = 12_000
 
 export async function readStatus(context: Context, stacks: readonly string[]): Promise<StatusJson> {

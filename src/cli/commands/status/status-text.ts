@@ -1,4 +1,4 @@
-// The status for people: the totals, then each problem with its cause and its remedy. A long list is folded to fit one screen.
+// Formats the status as text: the totals, then each problem with its cause and its remedy. A long list is shortened to fit one screen.
 
 import type { ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
@@ -25,7 +25,7 @@ export function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'f
   return `${paragraphs.map((lines) => lines.map(printable).join('\n')).join('\n\n')}\n`
 }
 
-/** Each kind gets its turn before any kind gets a second, so that a flood of one kind hides no other. */
+/** Picks problems round-robin by kind, so that many problems of one kind do not hide the other kinds. */
 function firstOfEach(groups: readonly (readonly ProblemJson[])[]): readonly ProblemJson[] {
   const turns = Array.from({ length: IN_FULL }, (_, turn) => groups.flatMap((group) => group[turn] ?? []))
   return turns.flat().slice(0, IN_FULL)

@@ -112,7 +112,7 @@ function described({ manifest, objects }: Backup, wallMs: number): string {
   return rows.map(([name, value]) => `${`${name}:`.padEnd(12)}${value}\n`).join('')
 }
 
-/** The row `Stacks` names the stacks with services, and the records of stacks hold their exceptions. */
+/** The file of stack records is titled `Exceptions`, which is what they hold. The row `Stacks` lists the stacks that have services. */
 function titleOf(file: string): string {
   return file === KINDS.stack.backup.file
     ? 'Exceptions'

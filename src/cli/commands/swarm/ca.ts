@@ -74,7 +74,7 @@ function printTrustRoot(context: Context, swarm: SwarmJson): void {
 /**
  * Shows how many nodes have the new root certificate, until all nodes have it.
  * @returns true if the user pressed Ctrl-C before all nodes had it
- * @throws {CliError} if the rotation stands still
+ * @throws {CliError} if the rotation makes no progress
  */
 async function follow(context: Context, client: ApiClient, quiet: boolean): Promise<boolean> {
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)

@@ -1,4 +1,4 @@
-// A cluster that goes on from an earlier state does not know whose access has ended since. Only its admin does, so he is shown all users.
+// Lists all users after a restore, so that the admin can check them: access that was revoked after the restored state is valid again.
 
 import type { UserJson } from '../../../api/rbac/user-json.ts'
 import type { Context } from '../../command.ts'
@@ -9,7 +9,7 @@ import { rightsText } from '../rbac-shared.ts'
 
 export async function warnOfRestoredUsers(context: Context, client: ApiClient): Promise<void> {
   const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch((error: unknown) => {
-    // The cluster is restored anyway, and an older swarmd has no users.
+    // Not fatal: the cluster is already restored, and an older swarmd has no users.
     if (!(error instanceof CliError)) throw error
     context.stderr.write(`WARNING: access that was revoked since is valid again: see "${PROGRAM} context ls".\n`)
     return []

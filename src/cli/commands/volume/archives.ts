@@ -33,13 +33,13 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
   }
 }
 
-/** An earlier backup at `path` stays until the new one is whole. */
+/** An earlier backup at `path` stays until the new one is complete. */
 async function save(archive: Readable, path: string): Promise<void> {
   const existing = await stat(path).catch(() => undefined)
   if (existing && !existing.isFile()) throw new Error(`${path} is not a regular file`)
   const partial = `${path}.partial`
   try {
-    // An existing file would keep its mode, and a link would lead the data elsewhere.
+    // An existing file is removed first: it would keep its permissions, and a symbolic link would redirect the data.
     await rm(partial, { force: true })
     const file = await open(partial, 'wx', 0o600)
     await pipeline(archive, file.createWriteStream({ flush: true }))
@@ -67,7 +67,7 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
       lasts: 'long',
     })
     const [{ KeptAs }] = await Promise.all([sending, reading])
-    // The managers have to know the volume before the user starts a service on it.
+    // `refresh` makes the managers learn of the restored volume before the user starts a service on it.
     const name = volume.slice(volume.indexOf('/') + 1)
     const all = await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', {
       query: { refresh: true },
@@ -88,7 +88,7 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
 
 type Place = Pick<VolumeJson, 'Node' | 'NodeID' | 'Name' | 'Slots' | 'State'>
 
-/** A restore on another node than that of a slot's data does not move the slot. */
+/** Returns a note if no slot uses the restored volume: restoring to another node does not move a slot there. */
 export function unusedNote(reference: string, namesakes: readonly Place[]): string {
   const restored = namesakes.find(({ Node, NodeID, Name }) =>
     [Node, NodeID].some((node) => `${node}/${Name}` === reference),

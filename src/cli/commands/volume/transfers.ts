@@ -1,4 +1,4 @@
-// `swarmctl volume move` and `swarmctl volume copy` ask the managers for the work, and show its progress.
+// `swarmctl volume move` and `swarmctl volume copy` ask the managers to move or copy a volume, and show its progress.
 
 import { hasFailedOn } from '../../../api/convergence/older-texts.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
@@ -14,7 +14,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 
 const POLL_MS = 200
-/** The next command usually needs the tasks. But the move has succeeded even if they do not start. */
+/** After a move, the command waits this long for the tasks, which the user usually needs next. It succeeds even if they do not start. */
 const START_WITHIN_MS = 20_000
 
 const PHASES: Readonly<Record<string, string>> = {
@@ -91,7 +91,7 @@ async function follow(
   const noProgress = new NoProgressTimer()
   let volume = begun
   for (let action = actionOf(volume); action; action = actionOf(volume)) {
-    // The transfer after a move is that of the next copy.
+    // Once the move has ended, `Transfer` describes the next copy, so it is not shown.
     const transfer = begun.Move && !volume.Move ? undefined : volume.Transfer
     display.update({ id: begun.Name, action: `${action}${transfer ? `: ${transferText(transfer)}` : ''}` })
     if (noProgress.lastedMs(`${action} ${volume.Transfer?.Bytes}`, context.clock.nowMs()) >= NO_PROGRESS_MS) {
@@ -107,7 +107,7 @@ async function follow(
 export function transferText(transfer: TransferJson): string {
   const { Detour } = transfer
   const way = Detour === undefined ? [] : [Detour === '' ? 'direct' : `through the leader (${Detour})`]
-  // Each pass counts from zero, and the last one often finds nothing to send.
+  // Each pass of a transfer starts at zero bytes, and the last pass often finds nothing to send.
   return [transfer.Bytes === 0 ? 'looking for changes' : progressText(transfer), ...way].join(', ')
 }
 

@@ -1,5 +1,5 @@
-// Determines the type of an unquoted scalar in the same way as docker's parser: 0440 is an octal number, `yes` and `on`
-// are strings. Unlike there, 2020-01-01 is a string too: no key takes a time, and a container expects what the file says.
+// Determines the type of an unquoted scalar in the same way as docker's parser: 0440 is an octal number, `yes` and `on` are strings. Unlike
+// in docker, 2020-01-01 is a string too: no key takes a time, and a container expects the text as written.
 
 import type { Scalar } from '../node.ts'
 

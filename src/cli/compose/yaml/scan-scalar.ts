@@ -111,7 +111,7 @@ function scanEscape(cursor: TextCursor): string {
     throw new YamlProblem(at, 'did not find expected hexadecimal number')
   }
   const code = Number.parseInt(digits, 16)
-  // JSON writes a character beyond U+FFFF as two escapes, so halves are valid.
+  // JSON writes a character beyond U+FFFF as two escapes, so surrogate halves are valid.
   if (code > 0x10ffff) {
     throw new YamlProblem(at, 'found invalid Unicode character escape code')
   }

@@ -10,7 +10,7 @@ const START_HINTS: ReadonlyMap<string, string> = new Map([
   ['`', ': remove the ``` lines of Markdown, or quote a value that begins with `'],
 ])
 
-/** A line with a key or a list item. Its column has a meaning, so no tab may stand before it. */
+/** Matches a line with a key or a list item. Its indentation is significant, so it must not be indented with a tab. */
 const BEGINS_ENTRY = /^\s*[-?](?:\s|$)|:(?:\s|$)/
 
 export type Punctuation =
@@ -56,7 +56,7 @@ export interface SyntaxLimits {
   readonly nodes: number
 }
 
-/** A node has at most a token for itself, its start, its end, its anchor, its tag and the sign before it. */
+/** A node has at most a token for itself, its start, its end, its anchor, its tag and the indicator before it. */
 const TOKENS_PER_NODE = 6
 
 export function scanTokens(text: string, limits: SyntaxLimits): readonly Token[] {
@@ -231,7 +231,7 @@ class Scanner {
       this.#mayKeyBegin = false
     } else {
       this.#dropKey()
-      // YAML wants the colon of `? key` in the column of the question mark, but further right it has no other meaning.
+      // YAML requires the colon of `? key` in the column of the `?`. A colon further right is accepted too, because it is unambiguous.
       const isOfQuestion = this.#mayKeyBegin && this.#questionColumn === this.#indent
       if (!isOfQuestion) this.#beginBlock('block mapping', 'mapping values are not allowed in this context')
       this.#mayKeyBegin = !this.#isInFlow

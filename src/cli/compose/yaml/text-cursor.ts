@@ -7,7 +7,6 @@ export interface Mark {
   readonly column: number
 }
 
-/** A YAML syntax error and its position. */
 export class YamlProblem extends Error {
   readonly at: Mark
   constructor(at: Mark, message: string) {
@@ -46,15 +45,14 @@ export class TextCursor {
   }
 
   /**
-   * Returns the character `ahead` positions after the cursor, or '' after the end of the text. Unicode's line separators
-   * are letters in YAML 1.2, so one that stands before a word is shown as a letter.
+   * Returns the character `ahead` positions after the cursor, or '' after the end of the text. Unicode's line separators are ordinary
+   * characters in YAML 1.2, so a separator before a word is returned as '_'.
    */
   peek(ahead = 0): string {
     const char = this.#text[this.#index + ahead] ?? ''
     return isSeparator(char) && !isGap(this.#text[this.#index + ahead + 1] ?? '') ? '_' : char
   }
 
-  /** The rest of this line. */
   rest(): string {
     let count = 0
     while (this.peek(count) !== '' && !isBreak(this.peek(count))) count++

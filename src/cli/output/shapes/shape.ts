@@ -117,7 +117,6 @@ function decodePointer(shape: Shape, json: unknown): Value {
   return new GoNil(starred.name, new Set(shape.fields.map(({ name }) => name)))
 }
 
-/** Like `decode`, but for a struct. */
 export function decodeStruct(shape: StructShape, json: Readonly<Record<string, unknown>>): GoStruct {
   const fields = new Map<string, Value>()
   const promoted = new Map<string, Value>()

@@ -1,4 +1,4 @@
-// Waits for a stored release and tells its result. The command succeeds only if this very release is live.
+// Waits for a stored release and prints its result. The command succeeds only if exactly this release becomes live.
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
 import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
@@ -16,7 +16,7 @@ import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
 import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
 
-/** The shell's code for a program that SIGINT has ended. */
+/** The exit code that shells report for a program that SIGINT has ended. */
 const INTERRUPTED_EXIT_CODE = 130
 
 export interface Awaiting extends ReleaseFlags {
@@ -27,7 +27,7 @@ export interface Awaiting extends ReleaseFlags {
 /**
  * @param asked the services that the command is about
  * @returns false after Ctrl-C on a terminal
- * @throws {CliError} unless the release is live, or with `detach` under way
+ * @throws {CliError} unless the release is live or, with `detach`, in progress
  */
 export async function awaitRelease(
   context: Context,
@@ -68,7 +68,7 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
   throw new CliError(await followAutomaticRollback(context, release.TakenBackBy, options))
 }
 
-/** The services may have failed since their release. */
+/** Waits for the services even if the deployment changes nothing, because they may have failed since their release. */
 async function awaitUnchanged(
   context: Context,
   release: ReleaseJson,
@@ -87,7 +87,7 @@ async function awaitUnchanged(
   return false
 }
 
-/** A person who presses Ctrl-C knows that he has not waited. A cancelled pipeline would take exit code 0 for a live release. */
+/** Makes Ctrl-C an error unless a person is at a terminal, because a cancelled CI job would take exit code 0 for a live release. */
 function requirePerson(context: Context, message: string): void {
   if (!context.stdout.isTTY || context.environment.CI) throw new CliError(message, INTERRUPTED_EXIT_CODE)
 }
@@ -112,7 +112,7 @@ async function followAutomaticRollback(context: Context, number: number, options
   return [await failureText(context, watched, 0), end, ...note].join('\n')
 }
 
-/** An automatic rollback lets a migration finish. */
+/** Describes the stack's jobs that are still running, because an automatic rollback lets a migration finish. */
 async function runningJobs(context: Context, { Stack }: ReleaseJson): Promise<readonly string[]> {
   const client = await context.client()
   const filters = plannedFilters(Stack)

@@ -20,12 +20,12 @@ import { ReleaseWatch } from './release-watch.ts'
 import { fitsOneRequest, isNewObject, type SentRequest, sentObjects } from './sent-objects.ts'
 import type { StackReleases } from './stack-releases.ts'
 
-/** Each collision is another deployment's progress, so a few attempts are enough for many at once. */
+/** A conflict means that another deployment has made progress, so a few attempts are enough even for many concurrent deployments. */
 const MOST_PLANS = 10
 
 export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
   readonly rollsBackOnFailure: boolean
-  /** The plan is from a file, and no other may take its place. */
+  /** The plan was read from a file, so it must not be replaced by a new plan. */
   readonly isPlanFixed: boolean
 }
 
@@ -66,7 +66,7 @@ class Deployment {
     this.#created = new CreatedObjects(parts.context, parts.client)
   }
 
-  /** Stores the release with its objects. A refused deployment removes what it has created itself. */
+  /** Stores the release with its objects. If it is refused, the objects that this deployment has created are removed. */
   async store(): Promise<ReleaseAnswer> {
     const { watch, choice } = this.#parts
     try {
@@ -93,7 +93,7 @@ class Deployment {
     }
   }
 
-  /** Says what was removed after the release, or removes it. The release stays live whatever happens here. */
+  /** Prints what the leader has cleaned up after the release, or does the clean-up itself. An error here does not affect the release. */
   async cleanUp(answer: ReleaseAnswer): Promise<void> {
     try {
       await (this.#plan.Surplus ? this.#reportCleanUp(answer) : this.#removeSurplus())
@@ -128,7 +128,7 @@ class Deployment {
     await removeSurplus(context, client, { Actions: now.Actions.filter(({ ID = '' }) => ids.has(ID)) })
   }
 
-  /** Another deployment may create or remove the same objects. Its own refusals look the same, so only a new plan tells them apart. */
+  /** Plans again after a refusal. Only a new plan shows whether the cause was another deployment that changed the same objects. */
   async #askDespiteOthers(): Promise<ReleaseAnswer> {
     for (let plans = 1; ; plans++) {
       try {
@@ -192,7 +192,7 @@ class Deployment {
     this.#hasObjects = false
   }
 
-  /** The services of another deployment's release may still wait for their specs, so they do not protect the objects yet. */
+  /** Keeps the objects while another release runs: it may need them for services whose specs it has not written yet. */
   async #removeCreated(): Promise<void> {
     if (this.#created.all.length === 0) return
     const running = (await this.#parts.releases.list()).find(({ State }) => State === 'running')

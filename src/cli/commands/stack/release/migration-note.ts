@@ -1,4 +1,4 @@
-// A release restores specs, not data. Users must hear that when they return from a release that may have migrated a database.
+// Warns that a rollback restores specs but not data, if the release that it undoes may have migrated a database.
 
 import { preStartSteps } from '../../../../api/hooks/pre-start.ts'
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
@@ -25,7 +25,7 @@ export async function migrationNote(releases: StackReleases, back: ReleaseJson):
   return names.size === 0 ? [] : [`${NOTE}: what the jobs and hooks of ${[...names].join(', ')} have changed stays.`]
 }
 
-/** A step waits while its hooks run, so a waiting step with hooks counts too. */
+/** The services that may have run a migration. A step is `waiting` while its hooks run, so a waiting step with hooks counts too. */
 function migrators({ Steps, Services = [] }: ReleaseJson): readonly string[] {
   const specs = new Map(Services.map(({ Name, Spec }) => [Name, Spec]))
   return Steps.filter(({ Service, Action, State }) => {

@@ -22,9 +22,9 @@ export class ReleaseProgress {
     return [...this.#lines.values()].sort((a, b) => compareText(a.name, b.name))
   }
 
-  /** @param reading must be newer than `release`, so that an applied step finds its spec */
+  /** @param reading must be newer than the release, so that it has the new spec of each applied step */
   read({ Steps, State, TakenBackBy }: ReleaseJson, reading: StackReading, nowMs: number): void {
-    // The services belong to the next release by now.
+    // If this release was replaced, the services now show the state of the next release.
     const isReplaced = State === 'overtaken' || TakenBackBy !== undefined
     const services = new Map([...reading.services.values()].map((service) => [service.Spec.Name, service]))
     for (const stored of Steps) {

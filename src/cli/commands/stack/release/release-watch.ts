@@ -1,4 +1,4 @@
-// Waits for releases. The leader applies them and evaluates them, so this class only reads.
+// Waits for releases. The leader applies and evaluates them, so this class only reads.
 
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
@@ -15,11 +15,11 @@ import { POLL_MS, type WaitOptions } from '../wait.ts'
 import { ReleaseProgress, type StepLine } from './release-progress.ts'
 import { RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
-/** The leader applies a free step at once, so a detached command looks often. */
+/** Short, because the leader applies an unblocked step at once, and a command with --detach waits only for that. */
 const APPLIED_POLL_MS = 25
 
 export interface Watched {
-  /** It still runs if the user has pressed Ctrl-C, or the timeout has passed. */
+  /** The release may still be running if the user has pressed Ctrl-C, or the timeout has passed. */
   readonly release: ReleaseJson
   /** the services that have neither converged nor failed */
   readonly open: readonly StepLine[]
@@ -30,7 +30,7 @@ export class ReleaseWatch {
   readonly #releases: StackReleases
   readonly #options: WaitOptions
   readonly #reader: RetryingReader
-  /** the time spent in the wait for other releases */
+  /** the time spent waiting for other releases */
   #queuedMs = 0
 
   constructor(context: Context, releases: StackReleases, options: WaitOptions) {
@@ -40,14 +40,14 @@ export class ReleaseWatch {
     this.#reader = new RetryingReader(context.clock, RELEASE_TIMEOUT_MS)
   }
 
-  /** What is left of the timeout. 0: there is none. */
+  /** The remaining time until the timeout; 0 means no timeout. */
   get timeoutMs(): number {
     const { timeoutMs } = this.#options
     return timeoutMs > 0 ? Math.max(1, Math.ceil(timeoutMs - this.#queuedMs)) : 0
   }
 
   /**
-   * Asks until the stack is not busy with another release.
+   * Repeats the request until no other release of the stack is running.
    * @param ask is called again after each such release has ended
    * @throws {CliError} at the timeout
    */
@@ -59,13 +59,13 @@ export class ReleaseWatch {
     }
   }
 
-  /** Waits for an answer if the managers have none now. undefined: the history does not have the release. */
+  /** Retries while the managers do not answer. Returns undefined if the release is not in the history. */
   async find(number: number): Promise<ReleaseJson | undefined> {
     const read = () => this.#reader.read(async () => ({ release: await this.#releases.get(number) }))
     return (await poll(this.#context.clock, { everyMs: POLL_MS }, read))?.release
   }
 
-  /** Returns when the leader has applied each step that nothing holds. */
+  /** Returns when the leader has applied every step that is not blocked. */
   async untilApplied(first: ReleaseJson): Promise<ReleaseJson> {
     const noProgress = new NoProgressTimer()
     for (let release = first; ; ) {
@@ -97,7 +97,7 @@ export class ReleaseWatch {
     const display = this.#options.quiet ? undefined : new ProgressDisplay(stdout)
     const progress = new ReleaseProgress()
     const interrupted = this.#context.interrupted()
-    // At the timeout the leader rolls such a release back, and the user wants to know the result.
+    // The command waits past the timeout if the leader then rolls the release back, because the user wants to know the result.
     const isAwaited = first.RollbackOnFailure || first.Cause === 'take-back'
     const endMs = this.timeoutMs > 0 && !isAwaited ? clock.nowMs() + this.timeoutMs : Number.POSITIVE_INFINITY
     for (let release = first; ; ) {
@@ -130,7 +130,7 @@ export class ReleaseWatch {
     }
   }
 
-  /** A stack that is removed and deployed again counts from 1, so the number alone is not enough. */
+  /** Release numbers restart at 1 when a stack is removed and deployed again, so the number alone does not identify a release. */
   async #current(release: ReleaseJson): Promise<ReleaseJson> {
     const current = await this.#releases.get(release.Number)
     if (current?.ID === release.ID) return current

@@ -1,4 +1,4 @@
-// Decides whether a deployment is a release, and refuses one that needs a release and cannot have it.
+// Decides whether a deployment uses a release. Refuses a deployment that needs a release if none is possible.
 
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
@@ -29,7 +29,7 @@ export async function releasesFor(
     ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),
     ...(message !== '' && services.length > 0 ? ['--message'] : []),
     ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
-    // An older swarmd plans without this field, and would reset the scale.
+    // An older swarmd ignores `KeepScale` in its plan, and would reset the number of replicas.
     ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),
   ]
   if (needs.length === 0) return undefined

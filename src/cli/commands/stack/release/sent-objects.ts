@@ -9,7 +9,7 @@ import type { DesiredStack } from '../desired-stack.ts'
 /** Networks are bodies of `POST /networks/create`, which may leave out any field. */
 export type SentRequest = Omit<DeployRequest, 'Networks'> & { readonly Networks?: readonly object[] }
 
-/** for the options of a request, and the ids that the client adds */
+/** room for the request's options, and for the ids that the client adds */
 const SPARE_BYTES = 64 * 1024
 
 export const isNewObject = ({ Kind, Action }: PlannedAction): boolean =>
@@ -34,7 +34,7 @@ export function sentObjects(
   }
 }
 
-/** A stack's secrets and configs may be far larger than a request. */
+/** A stack's secrets and configs may be far larger than the size limit of a request. */
 export function fitsOneRequest(request: SentRequest): boolean {
   return Buffer.byteLength(JSON.stringify(request)) <= LIMITS.requestBytes - SPARE_BYTES
 }

@@ -37,7 +37,7 @@ export class StackReleases {
     return await this.#succeeds('GET')
   }
 
-  /** Ends the history, and with it a running release. @returns false if the daemon keeps none, or refuses */
+  /** Deletes the stack's history, which also ends a running release. @returns false if the daemon keeps no releases, or refuses */
   async remove(): Promise<boolean> {
     return await this.#succeeds('DELETE')
   }
@@ -49,7 +49,7 @@ export class StackReleases {
     return releases
   }
 
-  /** undefined: the history does not have it */
+  /** undefined if the release is not in the history */
   get(number: number, { withSpecs = false }: { readonly withSpecs?: boolean } = {}): Promise<ReleaseJson | undefined> {
     const query = { specs: withSpecs ? '1' : undefined }
     return orUndefined(this.#client.json<ReleaseJson>('GET', `${this.#path}/releases/${number}`, { query }))
@@ -64,7 +64,7 @@ export class StackReleases {
   }
 
   /**
-   * Repeats the request until it has an answer. The leader knows a repetition by its id.
+   * Repeats the request until it has an answer. The leader recognizes a retry by its request id.
    * @throws {ConnectionError} if it stays unknown whether the release is stored
    */
   async #ask(what: string, request: SentRequest | RollbackRequest): Promise<ReleaseAnswer> {
@@ -99,7 +99,7 @@ export class StackReleases {
 
 export const isLive = ({ State }: ReleaseJson): boolean => State === 'live' || State === 'superseded'
 
-/** The leader fails the steps that are open at the timeout. */
+/** The leader marks steps as failed if they are unfinished at the timeout. */
 export const isLate = hasTimedOut
 
 /** "Release 4 of stack shop" */

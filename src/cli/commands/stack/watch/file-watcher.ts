@@ -1,6 +1,6 @@
-// Reports changed files. An event of the system only says where to look; what has changed follows from comparing the disk with the last
-// look. So an atomic rename is one change, and a file that came and went is none. Chokidar is not used, because it stops watching a folder
-// that takes the place of a file.
+// Reports changed files. A file system event only says where to look; changes are found by comparing the disk with the previous scan. So an
+// atomic rename is one change, and a short-lived file is none. Chokidar is not used, because it stops watching a folder that replaces a
+// file.
 
 import { type BigIntStats, existsSync, type FSWatcher, lstatSync, readdirSync, watch } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -29,19 +29,19 @@ export interface FileWatcherOptions {
 
 interface Folder {
   watcher: FSWatcher | undefined
-  /** by name: FOLDER, or a text that changes with the file */
+  /** by entry name: FOLDER, or a string that changes whenever the file changes */
   readonly stamps: Map<string, string>
 }
 
 const FOLDER = 'folder'
-/** An editor saves in several steps, and Git writes many files. */
+/** Changes are batched until no event arrives for this long, because editors save in several steps, and Git writes many files. */
 const QUIET_MS = 50
 const MOST_WAITS = 10
-/** The kernel silently drops events when its queue is full. After this many, all folders are read again. */
+/** The kernel silently drops events when its queue is full. After this many events, all folders are read again. */
 const FLOOD_EVENTS = 1_000
 
 export class FileWatcher {
-  /** All that existed at the start. */
+  /** All paths that existed at the start. */
   readonly found: readonly FileChange[]
   readonly #options: FileWatcherOptions
   readonly #roots: readonly string[]
@@ -55,7 +55,7 @@ export class FileWatcher {
   /** @throws {CliError} if there are too many files */
   constructor(options: FileWatcherOptions) {
     this.#options = options
-    // Only the folder above a path sees it being replaced.
+    // The parent folder is watched, because only its watcher notices when the path itself is replaced.
     const above = [...new Set(options.paths.map(existingAbove))]
     this.#roots = above.filter((one) => !above.some((other) => pathBelow(other, one)))
     try {
@@ -67,7 +67,7 @@ export class FileWatcher {
     this.found = this.#changes.splice(0)
   }
 
-  /** Yields the changes that belong together, until `signal` aborts. @throws {CliError} if there are too many files */
+  /** Yields batches of changes, until `signal` aborts. @throws {CliError} if there are too many files */
   async *changes(signal: AbortSignal): AsyncGenerator<readonly FileChange[]> {
     signal.addEventListener('abort', () => this.#wake(), { once: true })
     while (!signal.aborted) {
@@ -81,7 +81,7 @@ export class FileWatcher {
         await sleep(this.#options.clock, QUIET_MS, signal)
       }
       if (signal.aborted) return
-      // Folders come first, so that no path is read through a link that has replaced one.
+      // Sorting puts folders before their contents, so that no path is read through a symbolic link that has replaced a folder.
       for (const path of [...this.#named].sort()) this.#look(path)
       this.#named.clear()
       if (this.#events >= FLOOD_EVENTS) for (const root of this.#roots) this.#read(root)
@@ -97,7 +97,7 @@ export class FileWatcher {
   #look(path: string): void {
     const stamps = this.#folders.get(dirname(path))?.stamps
     const name = basename(path)
-    // Two writes within one tick of the kernel's clock leave the same stamp.
+    // An event for the path counts as a change even if the stamp is the same: two writes in one kernel tick have the same stamp.
     const isNamed = this.#named.delete(path)
     if (!stamps) return
     const [before, now] = [stamps.get(name), this.#stampOf(path)]
@@ -127,7 +127,7 @@ export class FileWatcher {
     return isCopyable && this.#options.concerns(path) ? `${stats.ino} ${stats.size} ${stats.ctimeNs}` : undefined
   }
 
-  /** Watches anew, because another folder may have taken the name. Then it reads, so that no file falls between the two. */
+  /** Restarts the watcher, because another folder may now have this name. Reads the folder after that, so that no file is missed. */
   #read(path: string): void {
     const folder = this.#folders.get(path) ?? { watcher: undefined, stamps: new Map<string, string>() }
     this.#folders.set(path, folder)

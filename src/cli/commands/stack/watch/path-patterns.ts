@@ -9,14 +9,14 @@ export class PathPatterns {
   readonly #root: string
   readonly #patterns: readonly { readonly glob: Minimatch; readonly isException: boolean }[]
 
-  /** @param root the folder from which the patterns lead; they match nothing outside it */
+  /** @param root the folder that the patterns are relative to; they match nothing outside it */
   constructor(root: string, patterns: readonly string[]) {
     this.#root = root
     this.#patterns = patterns.flatMap((given) => {
       const isException = given.trim().startsWith('!')
       const text = given.trim().replace(/^!\s*/, '')
       if (text === '') return []
-      // Docker's `**.log` crosses folders, although `**` is only a part of the name.
+      // In Docker, `**.log` also matches in subfolders, although `**` is not a whole path segment.
       const glob = posix
         .normalize(text)
         .replace(/^\/+|\/+$/g, '')
@@ -29,7 +29,7 @@ export class PathPatterns {
     return this.#patterns[this.#lastMatch(path)]?.isException === false
   }
 
-  /** Whether the folder matches, and no exception can lie in it. */
+  /** Whether the folder matches, and no `!` pattern can match anything inside it. */
   matchesAllIn(folder: string): boolean {
     const at = this.#lastMatch(folder)
     if (this.#patterns[at]?.isException !== false) return false
@@ -51,7 +51,7 @@ export class PathPatterns {
   }
 }
 
-/** The way from `folder` to `path`: '' for the folder itself, undefined for a path outside. Both are absolute and normalized. */
+/** `path` relative to `folder`: '' for the folder itself, undefined for a path outside. Both are absolute and normalized. */
 export function pathBelow(folder: string, path: string): string | undefined {
   if (path === folder) return ''
   const start = folder === '/' ? folder : `${folder}/`

@@ -1,4 +1,4 @@
-// Joins the `develop.watch` of the services with what is on disk: symbolic links and .dockerignore.
+// Builds the watch rules from the services' `develop.watch`, with symbolic links resolved and .dockerignore applied.
 
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -24,7 +24,7 @@ export function readRules(
       requireBuild(service, model, given)
       const path = withoutLinks(given.path)
       if (given.target !== undefined && isBound(model, path)) {
-        // On a single machine, the copy would write to the watched file.
+        // On a single machine, the sync would write through the bind mount to the watched file itself.
         warn(`${place(given.at)}: ${given.path} is not watched, because ${service} has it as a bind mount`)
         return []
       }

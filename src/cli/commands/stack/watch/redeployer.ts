@@ -1,5 +1,5 @@
-// Deploys services after changes, one deployment at a time. A new change ends the wait for the running one, which may be waiting for the
-// very task that the change repairs.
+// Deploys services after changes, one deployment at a time. A new change cancels the wait for the running deployment, which may be waiting
+// for the task that the change fixes.
 
 import type { ServiceJson } from '../../../../api/docker-json.ts'
 import type { Scope } from '../../../../lib/async/scope.ts'
@@ -15,7 +15,7 @@ export type Deploy = 'deploy' | 'rebuild' | 'restart'
 export interface RedeployerOptions {
   readonly client: ApiClient
   readonly stack: string
-  /** Services that join each deployment as long as the cluster lacks them. */
+  /** Services that are added to each deployment as long as they do not exist in the cluster. */
   readonly required: readonly string[]
   readonly deploy: (services: readonly string[], signal: AbortSignal) => Promise<void>
   readonly onRebuild: (service: string) => void
@@ -61,7 +61,7 @@ export class Redeployer {
       } catch (error) {
         if (!signal.aborted) await this.#failed([...wanted.keys()], problemOf(error))
       }
-      // A release that leaves out services of the running one would wait for its end.
+      // The interrupted services are deployed again, because a release without them would have to wait until the running release ends.
       if (signal.aborted) for (const [service, deploys] of wanted) this.#add(service, deploys)
     }
     this.#running = undefined

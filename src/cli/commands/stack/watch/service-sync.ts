@@ -1,4 +1,4 @@
-// Keeps the containers of one service up to date with its journal. Each container goes at its own pace, so a slow node holds up no other.
+// Keeps the containers of one service up to date with its journal. Containers are synced independently, so a slow node delays no other.
 
 import { backoffMs } from '../../../../lib/async/backoff.ts'
 import type { Scope } from '../../../../lib/async/scope.ts'
@@ -22,10 +22,10 @@ export interface ServiceSyncOptions {
 interface Receiver {
   task: StartedTask
   readonly container: TaskContainer
-  /** of the journal; undefined before the first sync */
+  /** the journal version that the container has; undefined before the first sync */
   version: number | undefined
   isBusy: boolean
-  /** Commands run one after the other, beside the syncs, so that one that hangs holds up no file. */
+  /** Commands run one at a time, in parallel with the syncs, so that a command that hangs does not delay any file. */
   readonly dueCommands: Set<WatchExec>
   running: WatchExec | undefined
   failure: { readonly text: string; readonly retries: number; readonly retryAtMs: number } | undefined
@@ -65,7 +65,7 @@ export class ServiceSync {
     this.#journal.rebuilds()
   }
 
-  /** Call this regularly: it also repeats what has failed. */
+  /** Call this regularly: it also retries failed syncs. */
   setTasks(tasks: readonly StartedTask[]): void {
     const receivers = tasks.map((task): [string, Receiver] => {
       this.#journal.sawImage(task.image)
@@ -107,7 +107,7 @@ export class ServiceSync {
       scope.spawn(`sync of ${this.#service}`, () => this.#sendTo(group))
   }
 
-  /** @param group containers that lack the same */
+  /** @param group containers that lack the same changes */
   async #sendTo(group: readonly Receiver[]): Promise<void> {
     const { clock, output } = this.#options
     const startMs = clock.nowMs()
@@ -141,7 +141,7 @@ export class ServiceSync {
     await Promise.all([report(), ...group.map(finish)])
   }
 
-  /** @returns false if paths could not be deleted, which another attempt would not change */
+  /** @returns false if paths could not be deleted, which a retry would not fix */
   async #apply({ container, task }: Receiver, batch: SyncBatch): Promise<boolean> {
     await container.write(batch)
     const problem = await container.delete(batch.deleted)

@@ -1,5 +1,5 @@
-// Prints the logs of a stack's tasks as they come. Each task has its own request, because the log of a service silently goes on without a
-// task whose node was out of reach for a moment.
+// Prints the logs of a stack's tasks as they arrive. Each task has its own request, because the log of a service silently drops a task
+// whose node was briefly unreachable.
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
 import { isTerminal } from '../../../../api/spec.ts'
@@ -72,7 +72,7 @@ export class StackLogs {
       const space = line.indexOf(' ')
       const time = nanosecondsOf(line.toString('latin1', 0, space))
       if (time > newest) this.#newest.set(id, time)
-      // The task may have left the store, so that its name is unknown.
+      // Formatting fails if the task is no longer in the store, because its name is then unknown.
       const text = await this.#format.apply(line.subarray(space + 1)).catch(() => line)
       const out = stream === STDERR ? context.stderr : context.stdout
       out.write(text.at(-1) === NEWLINE ? text : Buffer.concat([text, Buffer.of(NEWLINE)]))

@@ -1,4 +1,4 @@
-// Finds a stack's services, and those of their tasks that have a container. The API has no events of tasks, so it is asked again and again.
+// Finds a stack's services, and those of their tasks that have a container. The API has no events of tasks, so it is polled.
 
 import type { ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
 import { compareTaskStates } from '../../../../api/spec.ts'

@@ -1,4 +1,4 @@
-// Remembers which paths of a service have changed, so that each container gets what it lacks, whenever it starts.
+// Remembers which paths of a service have changed, so that each container gets the changes that it lacks, even if it starts later.
 
 import type { Copy } from './watch-rule.ts'
 
@@ -29,7 +29,7 @@ export class SyncJournal {
     if (!this.#images.has(image)) this.#images.set(image, this.#builtVersion)
   }
 
-  /** @param version what the container has got; undefined if it is new */
+  /** @param version the journal version that the container has; undefined for a new container */
   lacking(image: string, version: number | undefined): readonly Copy[] {
     const has = version ?? this.#images.get(image) ?? 0
     return [...this.#entries.values()]

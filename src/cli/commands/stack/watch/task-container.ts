@@ -16,14 +16,14 @@ import { archiveOf, type Owner, type SyncBatch } from './sync-batch.ts'
 
 export interface ContainerAccess {
   readonly client: ApiClient
-  /** Only an admin may hand an archive to an engine. Others need `tar` in the image. */
+  /** Only an admin may upload an archive to an engine. Other users need `tar` in the image. */
   readonly isAdmin: boolean
   readonly signal: AbortSignal
 }
 
 const ROOT: Owner = { uid: 0, gid: 0 }
 const NOT_RUNNABLE = new Set([126, 127])
-/** Far below the kernel's limit for one command, also with the longest paths. */
+/** Keeps a command line far below the kernel's size limit, even with the longest paths. */
 const PATHS_AT_ONCE = 100
 const KEPT_OUTPUT_CHARACTERS = 500
 
@@ -73,7 +73,7 @@ export class TaskContainer {
       connection.end(input)
       for await (const { line } of frames(connection)) onOutput(line)
     } catch {
-      // A command that ends before it has read its input breaks the connection. The exit code tells the rest.
+      // A command that ends before it has read its input breaks the connection. The exit code shows whether it failed.
     } finally {
       connection.on('error', () => {}).destroy()
     }
@@ -86,7 +86,7 @@ export class TaskContainer {
     return ExitCode
   }
 
-  /** Runs as the container's user, and else as root, who owns most files of an image. @returns the problem */
+  /** Runs as the container's user, then as root, who owns most files of an image. Returns the error text if both fail. */
   async #tool(Cmd: readonly string[], input?: Buffer): Promise<string | undefined> {
     let output = ''
     const keep = (bytes: Buffer): void => {

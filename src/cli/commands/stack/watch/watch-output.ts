@@ -22,7 +22,7 @@ export class WatchOutput {
   readonly warn = (text: string): void => void this.#context.stderr.write(prefixed(text))
 }
 
-/** A stream that is no terminal, and hands on whole lines. */
+/** A non-TTY stream that passes each complete line to `onLine`. */
 export function lineStream(onLine: (line: string) => void): Writable {
   const decoder = new StringDecoder()
   let rest = ''
@@ -49,7 +49,7 @@ export function localPaths(paths: readonly string[]): string {
   return fewOf(paths.map((path) => relative('.', path) || '.'))
 }
 
-/** The text of an error of operation. Any other error is thrown again. */
+/** Returns the message of an expected, operational error. Any other error is rethrown. */
 export function problemOf(error: unknown): string {
   if (errorCode(error) === 'ECONNRESET') return 'the connection to the daemon was lost'
   if (error instanceof CliError || errorCode(error) !== undefined) return errorMessage(error)

@@ -21,7 +21,7 @@ export interface WatchRule {
   readonly exec: WatchExec | undefined
 }
 
-/** A path of this machine and its place in the containers. */
+/** A path on this machine and its target path in the containers. */
 export interface Copy {
   readonly source: string
   readonly target: string
@@ -44,7 +44,7 @@ export function concerns(rule: WatchRule, path: string): boolean {
   return name === '' || (!rule.ignore.matches(path) && rule.include?.matches(path) !== false)
 }
 
-/** Whether a path that concerns the rule can lie in the folder. */
+/** Whether the folder can contain a path that the rule matches. */
 export function looksInto(rule: WatchRule, folder: string): boolean {
   if (pathBelow(folder, rule.path) !== undefined) return true
   const name = pathBelow(rule.path, folder)
@@ -52,11 +52,11 @@ export function looksInto(rule: WatchRule, folder: string): boolean {
   return !rule.ignore.matchesAllIn(folder) && rule.include?.mayMatchIn(folder) !== false
 }
 
-/** As in Compose, every rule that a change concerns applies. A rebuild includes a restart. */
+/** As in Compose, every rule that matches a change applies. A rebuild includes a restart. */
 export function reactionsTo(rules: readonly WatchRule[], changes: readonly FileChange[]): readonly Reaction[] {
   const hits = rules.flatMap((rule) =>
     changes
-      // The target of a whole folder belongs to the image: it must neither get another owner nor be deleted.
+      // The watched folder itself is skipped, because its target belongs to the image and must not be deleted or get another owner.
       .filter(({ path, isFolder }) => concerns(rule, path) && !(isFolder && path === rule.path))
       .map(({ path }) => ({ rule, source: path })),
   )

@@ -1,4 +1,4 @@
-// `swarmctl stack watch`: deploys, then brings changed files to the tasks and prints the logs, until Ctrl-C.
+// `swarmctl stack watch`: deploys, then syncs changed files to the tasks and prints the logs, until Ctrl-C.
 
 import { setMaxListeners } from 'node:events'
 import type { InfoJson } from '../../../../api/docker-json.ts'
@@ -27,7 +27,7 @@ import { requireSyncSize } from './sync-batch.ts'
 import { lineStream, localPaths, problemOf, WatchOutput } from './watch-output.ts'
 import { concerns, looksInto, reactionsTo, type WatchRule } from './watch-rule.ts'
 
-/** A task that starts gets its files within this time. Changes do not wait for it. */
+/** Poll interval for tasks: a new task gets its files within this time. File changes are synced without this delay. */
 const LOOK_MS = 500
 
 interface Setup {
@@ -50,7 +50,7 @@ export async function watchStack(context: Context, flags: Flags, operands: reado
   context.endWithReader(BROKEN_PIPE)
   const setup = await prepare(context, flags, operands)
   const { rules, output } = setup
-  // The watch begins before the first build, so that no change falls between the two.
+  // The watch begins before the first build, so that no change during the build is missed.
   const watcher = new FileWatcher({
     paths: rules.map(({ path }) => path),
     concerns: (path) => rules.some((rule) => concerns(rule, path)),
@@ -71,7 +71,7 @@ export async function watchStack(context: Context, flags: Flags, operands: reado
   output.say(`Stopped. Stack ${setup.stack} keeps running; synced files last until their tasks are replaced.`)
 }
 
-/** Finds all that would make the watch useless, before anything changes. */
+/** Checks everything that would prevent the watch from working, before anything is changed. */
 async function prepare(context: Context, flags: Flags, [stack = '', ...only]: readonly string[]): Promise<Setup> {
   checkStackName(stack)
   if (flags.list('compose-file').some((names) => names.split(',').includes('-'))) {

@@ -58,7 +58,7 @@ export async function applyImport(context: Context, flags: Flags, path: string):
   const known = new Set(target.services.keys())
   writeList(context, 'Not taken over, or otherwise here', notTaken(file, { swarm, nodes, services: known }))
   writeList(context, 'Services with data', work.data.notes)
-  // The warnings belong to the question. Without one, nobody may read the plan.
+  // The warnings are printed with the confirmation prompt. With --yes they go to stderr, because stdout may not be read.
   const warned = flags.on('yes') ? context.stderr : context.stdout
   for (const text of work.data.warnings) warned.write(`Warning: ${text}\n`)
   if (!hasChanges(shown)) return
@@ -91,7 +91,7 @@ function writeList(context: Context, title: string, lines: readonly string[]): v
   if (lines.length > 0) context.stdout.write(`\n${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`)
 }
 
-/** @returns the daemon's answer if the cluster takes no claims */
+/** @returns the daemon's error message if the cluster does not accept volume claims */
 async function sendClaims(client: ApiClient, claims: readonly VolumeClaim[]): Promise<string | undefined> {
   try {
     for (const body of claims) await client.text('POST', '/swarmd/volume-claims', { body })

@@ -76,7 +76,7 @@ async function readImport(context: Context, flags: Flags): Promise<void> {
   )
 }
 
-/** The contents of a secret are gone with the old Swarm, so a file without them must not look like a success. */
+/** The contents of secrets are lost with the old Swarm, so the command must fail if the file lacks any. */
 function unreadSecrets(unread: ReadonlyMap<string, string>): CliError {
   const lines = [...unread].map(([name, reason]) => `Secret ${name} could not be read: ${reason}\n`).join('')
   return new CliError(

@@ -1,5 +1,5 @@
-// Decides how the services of an import file get back to their data. swarmd is told which slot has which volume, and
-// lets the task wait for it. Other clusters get constraints. Each service for which neither works is named.
+// Decides how the services of an import file find their data again. swarmd gets a claim for each slot's volume, and makes the task wait for
+// that volume. Other clusters get placement constraints. Services for which neither works get a warning.
 
 import type { DataMount } from '../../../../api/data-mounts.ts'
 import { dependenciesOf } from '../../../../api/depends-on.ts'
@@ -14,20 +14,20 @@ import { hasVolumePerSlot, hostsOf, isReplicated, localData, replicasOf, type Sl
 import type { SwarmFile } from './swarm-file.ts'
 
 export interface DataTarget {
-  /** undefined if the cluster cannot be told where data is */
+  /** undefined if the cluster does not support volume claims */
   readonly records: readonly VolumeJson[] | undefined
   /** the existing services, by name */
   readonly services: ReadonlyMap<string, ServiceSpec>
   readonly hosts: ReadonlySet<string>
   readonly clusterLabels: Labels
-  /** the daemon's own node, the only one whose volumes every daemon can list */
+  /** the daemon's own node; a Docker Engine can list the volumes of that node only */
   readonly own: { readonly host: string; readonly volumes: ReadonlySet<string> }
 }
 
 export type VolumeClaim = Required<VolumeClaimJson>
 
 export interface DataPlan {
-  /** with the constraints and node labels that keep services at their data */
+  /** the import file, with the constraints and node labels that keep services on the nodes with their data */
   readonly file: SwarmFile
   readonly claims: readonly VolumeClaim[]
   /** what is done for each service with data */
@@ -44,7 +44,7 @@ interface Holder {
   readonly spec: ServiceSpec
   readonly places: SlotPlaces
   readonly isNew: boolean
-  /** whether the labels let the service return to any of its data */
+  /** whether, according to its labels, the service's tasks stay on the node of at least one of its mounts */
   readonly stays: boolean
 }
 
@@ -126,7 +126,7 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
   }
 }
 
-/** The rule of the managers, for a cluster that was not upgraded from one without volumes. */
+/** The same rule as the managers apply, except in a cluster that was upgraded from a version without volume records. */
 function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
   return labelledToStay(isBind, labels, own, cluster) ?? !isBind
 }
@@ -143,7 +143,7 @@ function writersOf({ services, places }: SwarmFile): ReadonlyMap<string, Readonl
   return writers
 }
 
-/** A service without places of its own, and one that only reads, belongs where other services have written its volumes. */
+/** A service whose own nodes are unknown, or that only reads, is placed on the nodes where other services wrote its volumes. */
 function placesOf(
   name: string,
   spec: ServiceSpec,
@@ -160,19 +160,19 @@ function placesOf(
 /** Bounds the work for a number of replicas that the cluster will refuse anyway. */
 const MOST_SLOTS = 100_000
 
-/** The slots of the new service. One without replicas gets its first slot when it is scaled up. */
+/** The slots of the new service. A service without replicas gets its first slot when it is scaled up. */
 function slotsOf(spec: ServiceSpec): readonly number[] {
   return Array.from({ length: Math.min(replicasOf(spec) || 1, MOST_SLOTS) }, (_, at) => at + 1)
 }
 
-/** The places of the slots that will run. */
+/** The hosts of those slots that will run a task. */
 function firstPlaces({ name, spec, places }: Holder): SlotPlaces {
   if (replicasOf(spec) === 0 && hasVolumePerSlot(name, spec)) return places
   const first = [...places].filter(([slot]) => slot <= (replicasOf(spec) || 1))
   return first.length > 0 ? new Map(first) : places
 }
 
-/** The limit of one request. */
+/** The maximum number of slots in one request. */
 const SLOTS_PER_CLAIM = 1_000
 
 function claimsOf(uses: readonly Use[]): readonly VolumeClaim[] {
@@ -207,7 +207,7 @@ function pinObstacles(placed: readonly Holder[], fresh: readonly Use[], { own }:
   return [...new Set(absent), ...impossible]
 }
 
-/** A repeated import keeps its own pins. It adds none to an existing service, whose data may be elsewhere by now. */
+/** Adds placement constraints. An existing service only keeps those of an earlier import, because its data may have moved since. */
 function withPins(file: SwarmFile, placed: readonly Holder[], target: DataTarget): Pick<DataPlan, 'file' | 'notes'> {
   const services = new Map(file.services)
   const nodes = new Map<string, NodeSpec>(file.nodes)
@@ -241,7 +241,7 @@ function refuse(obstacles: readonly string[], advice: string): void {
   throw new CliError(`services would start on empty or old data:\n${lines}${advice}.\nNothing was changed.`)
 }
 
-/** Warnings about the new services that nothing ties to their data. */
+/** Warnings about new services that no claim or constraint keeps on the node with their data. */
 function unsureData(holders: readonly Holder[]): readonly string[] {
   const loose = holders.filter(({ isNew, spec }) => isNew && namedHost(spec) === undefined)
   const gaps = holders.flatMap(({ name, spec, places, isNew, stays }) => {

@@ -1,5 +1,5 @@
-// Finds the places of a running Swarm. Docker knows only where tasks have run; swarmd also has records of its volumes,
-// which follow the data when no task runs.
+// Finds the node that has each slot's data in a running Swarm. Docker knows only where tasks have run. swarmd also has volume records,
+// which stay correct while no task runs.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
@@ -38,7 +38,7 @@ interface Slot {
 
 const STARTED = new Set(['starting', 'running', 'complete', 'shutdown', 'failed', 'remove', 'orphaned'])
 
-/** @throws {CliError} if a volume of the services is moving or has diverged, because it has no one place then */
+/** @throws {CliError} if a volume of the services is moving or has diverged, because it is then not on a single node */
 export function findPlaces(sources: PlaceSources): FoundPlaces {
   const hosts = hostNames(sources.nodes)
   const tasks = groupBy(sources.tasks, ({ ServiceID = '' }) => ServiceID)
@@ -70,8 +70,8 @@ export function findPlaces(sources: PlaceSources): FoundPlaces {
 }
 
 /**
- * Host names by node id. A machine that has joined again leaves a node that is down under the same name, but two nodes
- * that are up are two machines, and their name does not say which one has the data.
+ * Host names by node id. A machine that has rejoined leaves a down node with the same name, which is harmless. Two nodes that are up with
+ * the same name are different machines, so the name does not tell which has the data.
  */
 function hostNames(nodes: readonly NodeJson[]): ReadonlyMap<string, string> {
   const byHost = groupBy(nodes, ({ Description }) => Description?.Hostname ?? '')
@@ -116,7 +116,7 @@ function hasStarted({ Status: { State, ContainerStatus } }: TaskJson): boolean {
   return State === 'running' || (STARTED.has(State) && Boolean(ContainerStatus?.ContainerID))
 }
 
-/** Leaves out the slots that scaling down has removed. Without replicas, each slot may be the one that returns. */
+/** Omits the slots that scaling down has removed. With 0 replicas all slots are kept, because any of them may be used again. */
 function currentSlots({ Spec }: ServiceJson, slots: readonly Slot[]): readonly Slot[] {
   return slots
     .toSorted((a, b) => Number(b.isWanted) - Number(a.isWanted) || a.slot - b.slot)
@@ -139,14 +139,14 @@ function requireSettled(records: readonly VolumeJson[]): void {
   )
 }
 
-/** In a Swarm of one node, a volume that exists needs no history. */
+/** In a Swarm with one node, an existing volume must be on that node, so no task history is needed. */
 function onlyNode({ Spec }: ServiceJson, { nodes, ownVolumes }: PlaceSources): ReadonlyMap<number, string> {
   const host = nodes.length === 1 ? nodes[0]?.Description?.Hostname : undefined
   const isThere = localData(Spec.Name ?? '', Spec, 1).some(({ name }) => ownVolumes.has(name))
   return new Map(host && isThere ? [[1, host]] : [])
 }
 
-/** Reasons to check a service's places before the old Swarm is gone. */
+/** Returns the reasons why the user should check the recorded hosts of a service before removing the old Swarm. */
 function doubts({ Spec }: ServiceJson, slots: readonly Slot[], hosts: readonly string[]): readonly string[] {
   const lost = slots.flatMap(({ record }) => {
     if (record?.State === 'missing') return [`the volume ${record.Name} was removed from node ${record.Node}`]

@@ -1,5 +1,4 @@
-// Keeps a service on the nodes with its data by a constraint, in a cluster where no slot returns by itself, such as
-// Docker's Swarm.
+// Builds a constraint that keeps a service on the nodes with its data, for clusters that do not do this themselves, such as Docker's Swarm.
 
 import type { Placement, ServiceSpec } from '../../../../api/spec.ts'
 import { parseConstraint } from '../../../../api/validation/constraint.ts'
@@ -15,11 +14,11 @@ export type Pin =
       readonly constraint: string
       /** The label that the nodes with data need, because constraints cannot say "or". */
       readonly nodeLabel?: string
-      /** Keeps replicas that had volumes of their own from meeting on one. */
+      /** Prevents replicas that had separate volumes from running on one node and sharing a volume. */
       readonly maxReplicas?: number
     }
 
-/** @param places of the slots that the service will have; not empty */
+/** @param places the hosts of the slots that the service will have; not empty */
 export function pinOf(name: string, spec: ServiceSpec, places: SlotPlaces): Pin {
   const hosts = hostsOf(places)
   const named = namedHost(spec)

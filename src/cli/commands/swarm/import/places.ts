@@ -26,7 +26,7 @@ export function hasVolumePerSlot(serviceName: string, service: ServiceSpec): boo
   return localData(serviceName, service, 1).some(({ isPerSlot }) => isPerSlot)
 }
 
-/** Only replicated services have slots that last. */
+/** Only replicated services have stable slots. */
 export function isReplicated({ Mode }: ServiceSpec): boolean {
   return !(Mode?.Global ?? Mode?.GlobalJob ?? Mode?.ReplicatedJob)
 }
@@ -35,7 +35,7 @@ export function replicasOf({ Mode }: ServiceSpec): number {
   return Mode?.Replicated?.Replicas ?? 1
 }
 
-/** Sorted, and each once. */
+/** Sorted, without duplicates. */
 export function hostsOf(places: SlotPlaces): readonly string[] {
   return [...new Set(places.values())].toSorted()
 }

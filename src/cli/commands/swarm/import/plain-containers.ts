@@ -66,7 +66,7 @@ export async function plainContainerNotes(
   ]
 }
 
-/** Nodes that do not answer are no reason to leave the Swarm unsaved. */
+/** Returns a failure as `problem`, because nodes that do not answer must not prevent saving the Swarm. */
 async function listContainers(
   client: ApiClient,
 ): Promise<{ readonly containers: readonly Container[]; readonly problem: string }> {

@@ -257,7 +257,6 @@ async function containerOf(context: Context, client: ApiClient, stopped: AbortSi
   }
 }
 
-/** Finds an image on this node that contains `cat`. */
 async function findImage(client: ApiClient): Promise<string> {
   const images = await client.json<readonly { readonly Id: string; readonly Size: number }[]>('GET', '/images/json')
   // Small images are tried first, because they often contain only a shell and basic tools.
