@@ -1,4 +1,4 @@
-// Offers an action to those who may do it. The shell shows the dialog, because an action may remove its own button.
+// Buttons for the actions that the user may run. The page's shell shows the dialog, because an action may remove its own button.
 
 import { type ComponentChildren, createContext, type VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
@@ -60,13 +60,13 @@ export function ActionButton({
       onClick={() => open(action)}
     >
       {icon && <Icon name={icon} />}
-      {/* A release's button stands below that release's changes, which it does not undo. */}
+      {/* The button names its target, because it appears below a release's changes and could be misread as undoing them. */}
       {action.kind === 'roll-back-stack' ? `${verb} ${object}` : verb}
     </button>
   )
 }
 
-/** @param stack empty: the user names it */
+/** @param stack empty if the user enters the stack's name in the dialog */
 export function DeployButton({ stack }: { readonly stack: string }): VNode | null {
   const open = useContext(OpenContext)
   const { isLive } = useCluster()

@@ -1,4 +1,4 @@
-// Asks before an action, shows its command, and then that command's output.
+// Asks the user to confirm an action, and shows its command and then that command's output.
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'

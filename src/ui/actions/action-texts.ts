@@ -6,7 +6,7 @@ import type { PageAction } from '../../api/page/actions.ts'
 export type PlainAction = Exclude<PageAction, { readonly kind: 'plan' | 'deploy' }>
 
 export interface ActionTexts {
-  /** of the buttons */
+  /** the label of the buttons */
   readonly verb: string
   readonly object: string
   readonly effect: string

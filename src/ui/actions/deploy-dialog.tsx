@@ -1,4 +1,4 @@
-// Deploys a Compose file after its plan. Any edit discards the plan, so the user has always seen what is applied.
+// Shows the plan for a Compose file, then deploys it. Any edit discards the plan, so the user has always seen what is applied.
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
@@ -14,7 +14,7 @@ export type Draft = PlanChoices & { readonly stack: string; readonly file: strin
 
 interface DeployDialogProps {
   readonly stack: string
-  /** What was typed and not deployed, by `stack`. It outlives the dialog, which one key closes. */
+  /** Text that was typed but not deployed, by stack. It outlives the dialog, because a single key press can close the dialog. */
   readonly drafts: Map<string, Draft>
   readonly onClose: () => void
 }

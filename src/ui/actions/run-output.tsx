@@ -7,7 +7,7 @@ import type { Condition } from '../model/conditions.ts'
 import { Badge } from '../parts/badge.tsx'
 import type { Run } from './use-run.ts'
 
-/** @param success replaces the verdict of the exit code */
+/** @param success replaces the result text that is derived from the exit code */
 export function RunOutput({ run, success }: { readonly run: Run; readonly success?: string | undefined }): VNode {
   const element = useRef<HTMLPreElement>(null)
   const isPlan = run.action.kind === 'plan'

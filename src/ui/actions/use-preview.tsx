@@ -20,13 +20,13 @@ export interface Preview {
   readonly isReading?: boolean
   /** why the action cannot be done now */
   readonly obstacle?: string | undefined
-  /** set if the obstacle is a change that the user only has to see */
+  /** set if the obstacle is a change that the user only needs to acknowledge */
   readonly accept?: () => void
 }
 
 const EVERY_MS = 5_000
 
-/** An action that runs has no preview, because it changes its own object. */
+/** A running action has no preview, because the action itself is changing the object. */
 export function usePreview(offered: PlainAction, isRunning: boolean): Preview {
   const { snapshot, isLive } = useCluster()
   const subject = subjectOf(offered, snapshot)

@@ -12,7 +12,7 @@ export interface Run {
   readonly end?: StreamEnd
 }
 
-/** A job may print without end. */
+/** The output is limited, because a job may print endlessly. */
 const OUTPUT_CHARACTERS_MAX = 200_000
 
 /** @returns the last run, and a function that starts the next one or, without an action, forgets the last */

@@ -1,4 +1,4 @@
-// Reads one answer of `swarmctl ui`.
+// Fetches one JSON answer from the server of `swarmctl ui`.
 
 import { CodedError } from '../../lib/errors.ts'
 

@@ -35,7 +35,7 @@ export function openStream(
     else end = message
   }
   const ended = new Promise<StreamEnd>((resolve) => {
-    // The event `close` waits for the other side, which may be frozen.
+    // Does not wait for the `close` event, which needs an answer from the other side, and that side may be frozen.
     const finish = (): void => {
       signal.removeEventListener('abort', finish)
       socket.close()

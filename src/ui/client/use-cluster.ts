@@ -13,7 +13,7 @@ import type { Loaded } from './use-json.ts'
 export interface Cluster {
   /** a new object after each change, so it serves as the trigger of `useJson` */
   readonly snapshot: Snapshot
-  /** false while the snapshot is the last one that a manager has sent */
+  /** false while the connection to the manager is lost, so that the snapshot may be stale */
   readonly isLive: boolean
   readonly status: Loaded<StatusJson>
   readonly user: WhoamiJson

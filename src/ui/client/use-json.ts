@@ -12,13 +12,13 @@ export interface Loaded<T> {
   readonly error?: string | undefined
 }
 
-/** An update changes the cluster several times a second, and each change would ask again. */
+/** Minimum pause between requests, because an update changes the cluster several times a second, and each change is a trigger. */
 const LEAST_PAUSE_MS = 700
 
 /**
- * @param path of the API, such as `/swarmd/status`; undefined reads nothing
- * @param trigger a new value asks again before `everyMs` is over
- * @param pauseMs not even a trigger asks again before this time
+ * @param path an API path, such as `/swarmd/status`; undefined reads nothing
+ * @param trigger a new value causes a request before `everyMs` is over
+ * @param pauseMs minimum time between requests, even after a trigger
  */
 export function useJson<T>(path: string | undefined, everyMs: number, trigger?: unknown, pauseMs = 0): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T> & { readonly path?: string }>({})

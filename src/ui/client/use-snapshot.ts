@@ -14,7 +14,7 @@ export interface Followed {
 }
 
 const RETRY_MS = 1_000
-/** A manager sends a line every 10 s, and `swarmctl ui` reports its silence after 15 s. So a longer silence is that of `swarmctl ui` or of a tunnel. */
+/** `swarmctl ui` reports a silent manager after 15 s. A longer silence means that `swarmctl ui` itself, or a tunnel to it, hangs. */
 const SILENCE_MS = 18_000
 
 export function useSnapshot(): Followed {

@@ -1,4 +1,5 @@
-// What an action aims at, and why it must wait. A command names its object, and others may remove, replace or change that object while a dialog is open.
+// Finds an action's target object, and the reason why the action is blocked. A command refers to its object by name, and others may remove,
+// replace or change that object while a dialog is open.
 
 import type { ServiceJson } from '../../api/docker-json.ts'
 import type { PageAction } from '../../api/page/actions.ts'
@@ -7,7 +8,7 @@ import { type Snapshot, serviceNamed, servicesOf } from './snapshot.ts'
 
 export interface Subject {
   readonly noun: 'service' | 'stack' | 'node'
-  /** undefined if nothing has the action's name */
+  /** undefined if no object has the name in the action */
   readonly id: string | undefined
 }
 
@@ -27,7 +28,7 @@ export function lossOf(opened: Subject, { noun, id }: Subject): string | undefin
   return id === opened.id ? undefined : `This ${noun} was removed, and another one has its name now.`
 }
 
-/** The version would not do, because each step of an update raises it. */
+/** Compares specs and not versions, because each step of an update raises the version. */
 export function haveSpecsChanged(shown: Specs, now: Specs): boolean {
   return diffSpecs(shown.Spec, now.Spec).length + diffSpecs(shown.PreviousSpec, now.PreviousSpec).length > 0
 }

@@ -20,7 +20,7 @@ export interface Column {
 }
 
 /**
- * Tiles are in the order of services and slots, so that a successor appears beside the task that it replaces.
+ * Tiles are in the order of services and slots, so that a new task appears beside the task that it replaces.
  * @param filter a part of the name of a node or a service
  */
 export function columnsOf({ nodes, services, tasks }: Snapshot, filter: string): readonly Column[] {
@@ -39,7 +39,7 @@ export function columnsOf({ nodes, services, tasks }: Snapshot, filter: string):
       }),
   )
   const ofNode = groupBy(placed, ({ nodeId }) => nodeId)
-  // The column of waiting tasks comes and goes, so at the front it would move all others.
+  // The column of waiting tasks is last, because it appears and disappears, and would otherwise shift all other columns.
   return [...nodes.values(), undefined].flatMap((node) => {
     const isWanted = node !== undefined && matches(node.Name)
     const all = (ofNode.get(node?.ID ?? '') ?? []).map(({ tile }) => tile)
@@ -48,14 +48,14 @@ export function columnsOf({ nodes, services, tasks }: Snapshot, filter: string):
   })
 }
 
-/** At most `most` of the items, in their order. Those that `isUrgent` are the last to be left out. */
+/** At most `most` of the items, in their order. Items for which `isUrgent` is true are the last to be left out. */
 export function firstOf<T>(items: readonly T[], most: number, isUrgent: (item: T) => boolean): readonly T[] {
   if (items.length <= most) return items
   const kept = new Set([...items.filter(isUrgent), ...items.filter((item) => !isUrgent(item))].slice(0, most))
   return items.filter((item) => kept.has(item))
 }
 
-/** How many tiles have each word, the most first. */
+/** The number of tiles in each state, the most frequent state first. */
 export function tally(columns: readonly Column[]): readonly (Condition & { readonly count: number })[] {
   const ofWord = groupBy(
     columns.flatMap(({ tiles }) => tiles),

@@ -1,4 +1,4 @@
-// What the plots of a service show, also in words.
+// The data and the text descriptions of a service's plots.
 
 import type { UsageRowJson, UsageSeries, UsageValues } from '../../api/observe/usage.ts'
 import { bytesText, coresText, spanText } from './texts.ts'
@@ -22,10 +22,10 @@ export interface Chart {
   readonly text: (amount: number) => string
 }
 
-/** A young service's plots begin with its first sample, but have at least this many steps. */
+/** A new service's plots begin with its first sample, but have at least this many steps. */
 const LEAST_STEPS = 20
 
-/** None without samples. */
+/** Returns no charts if there are no samples. */
 export function chartsOf(row: UsageRowJson, series: UsageSeries): readonly Chart[] {
   const sampled = series.MemoryBytes.findIndex((value) => value !== null)
   if (sampled < 0) return []
@@ -35,7 +35,7 @@ export function chartsOf(row: UsageRowJson, series: UsageSeries): readonly Chart
     name,
     now: row[key],
     mean: series.Mean[key],
-    // A short peak of memory reaches the limit, although the mean of its step does not.
+    // Memory is plotted by its peaks, because a short peak can reach the limit even if the mean of its step does not.
     values: series[key === 'MemoryBytes' ? 'PeakMemoryBytes' : key].slice(first),
   })
   const bounds = (key: 'Cores' | 'MemoryBytes'): Chart['bounds'] =>
@@ -84,7 +84,7 @@ export function axisOf({ curves, bounds, leastTop, isBinary }: Chart): readonly 
   return Array.from({ length: Math.ceil(top / step) + 1 }, (_, index) => index * step)
 }
 
-/** What the curves cover. A young service has less than the chosen span, and the peaks of memory lie above its present use. */
+/** Says what the curves show: a new service has less data than the chosen span, and memory is plotted by its peaks. */
 export function captionOf({ title, timesMs }: Chart): string {
   const span = spanText((timesMs.at(-1) ?? 0) - (timesMs[0] ?? 0))
   return title === 'Memory' ? `peaks of the last ${span}` : `last ${span}`

@@ -4,7 +4,7 @@ import type { RunJson } from '../../api/cron/json.ts'
 import type { OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 
-/** `busy`: something happens, and will end by itself. */
+/** `busy`: a change is in progress, and will end by itself. */
 export type Tone = 'good' | 'busy' | 'warning' | 'critical' | 'idle'
 
 export interface Condition {
@@ -25,7 +25,7 @@ export function taskCondition(task: OverviewTask, node: OverviewNode | undefined
   return task.NodeID === '' ? { word: 'waiting', tone: 'warning' } : { word: 'starting', tone: 'busy' }
 }
 
-/** @param problems of the whole cluster */
+/** @param problems the problems of the whole cluster */
 export function serviceCondition(service: OverviewService, problems: readonly ProblemJson[]): Condition {
   const { ID, Mode, Update, Running, Desired } = service
   const tone = toneOf(problems.filter((problem) => problem.Object.ID === ID))
@@ -43,7 +43,7 @@ export function nodeCondition({ State, Availability }: OverviewNode): Condition 
   return { word: Availability === 'drain' ? 'drained' : 'paused', tone: 'idle' }
 }
 
-/** The broken paths that end at this node. Each is listed under one of its ends only. */
+/** The broken network paths to or from this node. The API lists each path under only one of its two nodes. */
 export function brokenPathsOf(nodeId: string, problems: readonly ProblemJson[]): readonly ProblemJson[] {
   return problems.filter(
     ({ Kind, Object: { ID }, Peers = [] }) => Kind === 'path-broken' && (ID === nodeId || Peers.includes(nodeId)),
@@ -64,7 +64,7 @@ export function runCondition({ State }: RunJson): Condition {
   return { word: State, tone: RUN_TONES[State] }
 }
 
-/** The worst of the problems. */
+/** The tone of the most severe problem. */
 export function toneOf(problems: readonly ProblemJson[]): Tone {
   if (problems.length === 0) return 'good'
   return problems.some(({ Severity }) => Severity === 'critical') ? 'critical' : 'warning'

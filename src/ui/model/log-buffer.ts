@@ -1,4 +1,4 @@
-// The newest lines of a log, in bounded memory. It knows where a further stream must begin, and which of that stream's lines it has.
+// The newest lines of a log, in bounded memory. After a reconnect, it tells where the new stream must begin, and skips repeated lines.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { LogLine } from './log-reader.ts'
@@ -11,9 +11,9 @@ interface Mark {
   count: number
 }
 
-/** One node's lines may arrive later than another's, and their clocks may differ. */
+/** A new stream starts up to this much earlier, because nodes' lines may arrive out of order, and their clocks may differ. */
 const OVERLAP_MS = 10_000
-/** Dropping moves all other lines, so it frees a tenth at once. */
+/** Dropping lines shifts all others in the array, so a tenth is dropped at a time. */
 const KEPT_SHARE = 0.9
 
 export class LogBuffer {
@@ -25,17 +25,17 @@ export class LogBuffer {
   #characters = 0
   #dropped = 0
 
-  /** changes in place */
+  /** the array is modified in place */
   get lines(): readonly LogLine[] {
     return this.#lines
   }
 
-  /** how many old lines have made room */
+  /** how many old lines were dropped */
   get dropped(): number {
     return this.#dropped
   }
 
-  /** The most lines that one task has added. All forgotten tasks count as one, as they do for the parameter `tail`. */
+  /** The largest number of lines from one task. Tasks that are no longer in the store count as one, as they do for `tail`. */
   get longestTail(): number {
     return [...this.#counts.values()].reduce((most, count) => Math.max(most, count), 0)
   }

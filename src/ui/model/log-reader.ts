@@ -3,18 +3,18 @@
 import { KEPT_DETAILS } from '../../api/logs/log-headers.ts'
 
 export interface LogLine {
-  /** RFC 3339 with nine digits, so the order of the texts is the order in time */
+  /** RFC 3339 with nine decimal places, so that sorting the strings sorts by time */
   readonly stamp: string
   readonly taskId: string
   /** `notice` is the manager's report of logs that it could not read */
   readonly kind: 'stdout' | 'stderr' | 'notice'
   readonly text: string
   readonly isCut: boolean
-  /** only if the store has forgotten the task; a global service has the slot 0 */
+  /** only if the task is no longer in the store; a global service has the slot 0 */
   readonly kept?: { readonly slot: number; readonly nodeId: string }
 }
 
-/** with the timestamp and the details, which take about 200 */
+/** including the timestamp and the details, which take about 200 bytes */
 export const LINE_BYTES_MAX = 4_096
 
 const HEADER_BYTES = 8

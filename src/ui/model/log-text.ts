@@ -1,4 +1,4 @@
-// A line of a log as the page shows it, the search in it, and what a log lacks.
+// Formats log lines for the page, finds search matches in them, and reports what is missing from a log.
 
 import { GREP_HEADER, MISSING_HEADER } from '../../api/logs/log-headers.ts'
 import { plainOutput } from '../../api/observe/task-cause.ts'
@@ -7,11 +7,11 @@ import type { StreamStart } from '../../api/page/protocol.ts'
 export interface LogGaps {
   /** the nodes whose kept logs are missing, and why */
   readonly missing?: string
-  /** An old leader has ignored the search, and sends all lines. */
+  /** The leader runs an older version, which ignores the search and sends all lines. */
   readonly isUnfiltered?: true
 }
 
-/** Has only the gaps that this answer reports, so that those of an earlier answer can stay. */
+/** Sets only the fields that this answer reports, so that the result can be merged with the gaps of an earlier answer. */
 export function gapsOf({ headers }: StreamStart, search: string): LogGaps {
   const missing = headers[MISSING_HEADER]
   return {

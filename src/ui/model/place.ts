@@ -1,6 +1,6 @@
 // The views of the page and their addresses. An address is the URL's fragment, so that the server has one page only.
 
-/** The name of a node is its id, because a machine that has joined again shares its name with its old node. */
+/** For a node, `name` is its id, because a machine that has rejoined has the same name as its old node. */
 export type Place = { readonly view: 'overview' } | { readonly view: NamedView; readonly name: string }
 
 type NamedView = 'stack' | 'service' | 'node'

@@ -1,4 +1,4 @@
-// Moments in the user's time zone, also inside the API's texts.
+// Formats times in the user's time zone, including times inside the API's texts.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { Snapshot } from './snapshot.ts'
@@ -7,7 +7,7 @@ const TIME = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle:
 const OF_TODAY = new Intl.DateTimeFormat('en', TIME)
 const OF_ANOTHER_DAY = new Intl.DateTimeFormat('en', { month: 'short', day: '2-digit', ...TIME })
 
-/** With its day, unless that is today. Empty for NaN. */
+/** Includes the date, unless it is today. Empty for NaN. */
 export function momentText(atMs: number, nowMs: number): string {
   if (Number.isNaN(atMs)) return ''
   const isToday = new Date(atMs).toDateString() === new Date(nowMs).toDateString()

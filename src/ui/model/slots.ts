@@ -17,7 +17,7 @@ export interface Slot {
 
 export interface UpdateStep {
   readonly slot: string
-  /** undefined if the slot is new, or the history has lost its old task */
+  /** undefined if the slot is new, or its old task is no longer in the task history */
   readonly from: TaskJson | undefined
   /** undefined until the update reaches the slot */
   readonly to: TaskJson | undefined
@@ -28,12 +28,12 @@ export function nodeName({ nodes }: Snapshot, { NodeID = '' }: Pick<TaskJson, 'N
   return nodes.get(NodeID)?.Name ?? NodeID.slice(0, 12)
 }
 
-/** The name of the slot of a task that the store has forgotten. */
+/** The slot name of a task that is no longer in the store. */
 export function keptSlotName({ slot, nodeId }: NonNullable<LogLine['kept']>, snapshot: Snapshot): string {
   return slot === 0 ? nodeName(snapshot, { NodeID: nodeId }) : String(slot)
 }
 
-/** A list of tasks repeats the spec in each. So the page asks for about 100 current tasks a second at most, however often they change. */
+/** Task lists are large, because each task repeats the spec. So the page fetches at most about 100 current tasks a second. */
 export function taskListPauseMs(taskCount: number): number {
   return Math.min(taskCount * 10, 60_000)
 }
@@ -68,7 +68,7 @@ export function updateSteps(slots: readonly Slot[], update: UpdateStatus, snapsh
     if (!isOver && snapshot.tasks.get(newest.ID)?.Outdated)
       return [{ slot: name, from: newest, to: undefined, condition: { word: 'to do', tone: 'idle' } }]
     if (createdMs(newest) < startMs) return []
-    // A rollback continues the failed update, and replaces the tasks of that update.
+    // In a rollback, the replaced task is the one that the failed update created, so it is simply the second newest.
     const from = update.State?.startsWith('rollback') ? known[1] : known.find((task) => createdMs(task) < startMs)
     const now = conditionOf(newest, snapshot)
     const condition: Condition = isOver || now.tone === 'good' ? { word: 'done', tone: 'good' } : now

@@ -1,4 +1,4 @@
-// Lays a stack out in three columns: the ways in, the services, and what they share.
+// Lays out a stack in three columns: routes and ports, services, and networks and volumes.
 
 import type { RouteJson } from '../../api/http/route-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
@@ -10,7 +10,7 @@ export interface Box {
   readonly kind: 'route' | 'port' | 'service' | 'network' | 'volume'
   readonly name: string
   readonly column: 0 | 1 | 2
-  /** from 0; between two rows where that makes the edges shorter */
+  /** counted from 0; may be fractional, if that makes the edges shorter */
   readonly row: number
 }
 
@@ -32,7 +32,7 @@ export function stackGraph(
   routes: readonly RouteJson[],
   volumes: readonly VolumeJson[],
 ): StackGraph {
-  // Services with the same networks stand together, so that few edges cross.
+  // Services with the same networks are placed next to each other, so that few edges cross.
   const ordered = [...groupBy(services, ({ Networks }) => Networks.toSorted().join()).values()].flat()
   const ties = (kind: Box['kind'], namesOf: (service: OverviewService) => readonly string[]): readonly Tie[] =>
     ordered.flatMap((each, row) => [...new Set(namesOf(each))].map((name) => ({ kind, name, service: middle[row]! })))
@@ -60,7 +60,7 @@ export function usesVolume({ Name }: OverviewService, { Slots }: VolumeJson): bo
   return Slots.some((slot) => slot.replace(/\.[^.]*$/, '') === Name)
 }
 
-/** Each box stands level with the middle of its services, or below if that row is taken. */
+/** Each box is placed at the middle row of its services, or lower if that row is taken. */
 function side(column: 0 | 2, ties: readonly Tie[]): readonly { box: Box; services: readonly Box[] }[] {
   const wishes = [...groupBy(ties, ({ kind, name }) => `${kind} ${name}`)].map(([key, own]) => {
     const services = own.map(({ service }) => service)

@@ -22,7 +22,7 @@ export function jobText({ Running, Completed = 0 }: OverviewService): string {
   return Running > 0 ? `${Running} running, ${Completed} completed` : `${Completed} completed`
 }
 
-/** A message of the API as a sentence among others. */
+/** Formats a message of the API as a sentence, with a capital letter and a full stop. */
 export function sentenceText(message: string): string {
   return message.replace(/^(?!swarm)./, (first) => first.toUpperCase()).replace(/(?<![.!?])$/, '.')
 }
@@ -40,7 +40,7 @@ export function spanText(spanMs: number): string {
   return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`
 }
 
-/** Without its digest, which fills a line. */
+/** The image's name without its digest, which would fill a whole line. */
 export function imageText(image: string): string {
   return image.replace(/@sha256:[0-9a-f]+$/, '')
 }

@@ -1,4 +1,4 @@
-// One node: its problems, its tasks, who has reserved its room, its disks and its paths to other nodes.
+// One node: its problems, its tasks, which services reserve its resources, its disks and its network paths to other nodes.
 
 import type { VNode } from 'preact'
 import type { OverviewNode } from '../../api/observe/overview.ts'

@@ -31,7 +31,7 @@ export function NodeBoard(): VNode {
   const { value } = useJson<UsageJson>('/swarmd/stats?by=node', USAGE_EVERY_MS)
   const usage = new Map(value?.Rows.map((row) => [row.ID, row]))
   const [most, more] = useShowMore(columns.length, 60, 'node')
-  // Tasks that come and go do not count, or an update would change the look back and forth.
+  // Tasks that are starting or stopping do not count, or the layout would switch back and forth during an update.
   const isDense = columns.some(({ tiles }) => tiles.filter(({ tone }) => tone !== 'busy').length > NAMED_TILES_MAX)
   const tools = (
     <>
@@ -93,7 +93,7 @@ function NodeColumn({ node, tiles, usage, isDense }: NodeColumnProps): VNode {
 }
 
 interface TaskTilesProps {
-  /** of their node */
+  /** the name of the tiles' node */
   readonly name: string
   readonly tiles: readonly Tile[]
   readonly isDense: boolean
@@ -132,7 +132,7 @@ export function NodeAction({
   readonly isSmall?: boolean
 }): VNode {
   const { nodes } = useCluster().snapshot
-  // A machine that has joined again shares its name with its old node.
+  // A machine that has rejoined has the same name as its old node.
   const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
   const kind = node.Availability === 'active' ? 'drain' : 'activate'
   return <ActionButton action={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall={isSmall} />

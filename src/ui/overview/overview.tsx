@@ -44,7 +44,7 @@ export function Overview(): VNode {
   )
 }
 
-/** A service that lacks a replica is no problem until it has had its time. */
+/** A missing replica counts as a problem only after a grace period. Until then, the service counts as `changing`. */
 function NoProblem({ changing }: { readonly changing: number }): VNode {
   const tone = changing > 0 ? 'busy' : 'good'
   return (

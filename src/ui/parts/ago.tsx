@@ -1,4 +1,4 @@
-// A moment as its distance from now, which keeps counting.
+// Shows a time relative to now, and keeps the text up to date.
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'

@@ -5,7 +5,7 @@ import { useId } from 'preact/hooks'
 
 interface CardProps {
   readonly title: string
-  /** stands at the end of the title's line */
+  /** shown at the end of the title's line */
   readonly tools?: ComponentChildren
   /** without a frame, for content that has frames of its own */
   readonly isBare?: boolean

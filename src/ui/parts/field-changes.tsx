@@ -24,7 +24,7 @@ export function FieldChanges({ fields }: { readonly fields: readonly FieldChange
   )
 }
 
-/** The stack's label repeats the image's name. */
+/** The stack's image label repeats the image's name, so its change is hidden if the image's change is shown. */
 function withoutRepeatedImage(fields: readonly FieldChange[]): readonly FieldChange[] {
   const hasImage = fields.some(({ Path }) => Path.endsWith('.Image'))
   return hasImage ? fields.filter(({ Path }) => Path !== `Labels["${STACK_IMAGE_LABEL}"]`) : fields

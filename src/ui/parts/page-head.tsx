@@ -1,4 +1,4 @@
-// The top of a view: the way back, the name, the state and the actions.
+// The top of a view: a link back, the name, the state and the actions.
 
 import type { ComponentChildren, VNode } from 'preact'
 import { useEffect } from 'preact/hooks'

@@ -1,4 +1,4 @@
-// Problems with their causes and what to do, as `swarmctl status` has them.
+// Problems with their causes and what to do, as `swarmctl status` shows them.
 
 import type { VNode } from 'preact'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'

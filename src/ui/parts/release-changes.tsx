@@ -1,4 +1,4 @@
-// What a release has changed, field by field, as `swarmctl stack diff` has it.
+// What a release has changed, field by field, as `swarmctl stack diff` shows it.
 
 import type { VNode } from 'preact'
 import { releaseDiff, type ServiceDiff } from '../../api/releases/diff.ts'
@@ -14,7 +14,7 @@ interface ReleaseChangesProps {
   readonly before: ReleaseJson | undefined
 }
 
-/** The specs of a release never change. */
+/** The interval is long, because the specs of a release never change. */
 const EVERY_MS = 600_000
 
 const WORDS: Readonly<Record<ServiceDiff['change'], string>> = {

@@ -1,4 +1,4 @@
-// Long lists begin short, so that a large cluster appears as fast as a small one.
+// Long lists show only their first items, so that a large cluster renders as fast as a small one.
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'

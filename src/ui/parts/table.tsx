@@ -8,7 +8,6 @@ interface TableProps {
   readonly columns: readonly string[]
   /** lets the user order the rows by one of `columns`, the largest first */
   readonly order?: { readonly columns: readonly string[]; readonly by: string; readonly choose: (by: string) => void }
-  /** the rows */
   readonly children: ComponentChildren
 }
 

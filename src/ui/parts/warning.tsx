@@ -1,4 +1,4 @@
-// A sentence that the user should read before trusting what stands near it.
+// A warning that the user should read before relying on the content next to it.
 
 import type { ComponentChildren, VNode } from 'preact'
 import { Icon } from './icon.tsx'

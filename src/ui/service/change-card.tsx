@@ -74,7 +74,7 @@ function useAudit(object: string): Loaded<readonly AuditLine[]> {
     const stop = new AbortController()
     const path = apiPath`/swarmd/audit?object=${object}`
     const follow = async (): Promise<void> => {
-      // A followed log without records sends nothing, so only a request that ends can tell that there are none.
+      // A followed audit log without records sends nothing, so a first request without `follow` finds out whether the log is empty.
       let isEmpty = true
       const onData = (): void => {
         isEmpty = false
@@ -87,7 +87,7 @@ function useAudit(object: string): Loaded<readonly AuditLine[]> {
           value = [...lines.map((line) => JSON.parse(line) as AuditLine).reverse(), ...value].slice(0, RECORDS_MAX)
           setLoaded({ value })
         }
-        // After an error, silence is the only sign that an empty log is followed again.
+        // An empty log sends nothing, so an earlier error is cleared when the new stream has stayed open this long.
         const silence = clock.setTimer(RETRY_MS, () => setLoaded({ value }))
         const request = { kind: 'get', path: `${path}&tail=${RECORDS_MAX}&follow=1` } as const
         const { error } = await openStream(request, byLines(onLines), stop.signal).ended

@@ -48,7 +48,7 @@ export function LogCard({ service, slots }: LogCardProps): VNode {
   const [typed, setTyped] = useState('')
   const [search, setSearch] = useState('')
   const [taskId, setTaskId] = useState('')
-  // A line stays in the log after the history has lost its task, so no name is forgotten.
+  // Names are never removed, because a line stays in the log after its task has left the task history.
   const names = useMemo(() => new Map<string, string>(), [])
   const tasks = slots.flatMap(({ name, tasks: all }) => all.map((task) => ({ ...task, slot: name })))
   for (const { ID, slot } of tasks) names.set(ID, `${shortName(service.Name, service.Stack)}.${slot}`)
@@ -119,7 +119,7 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
       <div class="log-foot">
         <div class="tools">
           <span role="status">
-            {/* A frozen manager does not end the stream of a log. */}
+            {/* A frozen manager does not end a log's stream, so the stream counts as broken while the snapshot is not live. */}
             <Badge {...CONDITIONS[state === 'live' && !isLive ? 'broken' : state]} />
           </span>
           <span class="muted">

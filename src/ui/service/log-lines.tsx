@@ -1,4 +1,4 @@
-// The lines of a log. Only the visible ones are in the document. While the user is not at the end, the lines stand still.
+// The lines of a log. Only the visible ones are in the document. While the user has scrolled up, the lines do not move.
 
 import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
@@ -12,13 +12,13 @@ import { momentText, shortId } from '../model/readable.ts'
 
 interface LogLinesProps {
   readonly buffer: LogBuffer | undefined
-  /** of the line's task */
+  /** returns the name of the line's task */
   readonly nameOf: (line: LogLine) => string
   readonly search: string
   readonly emptyText: string
 }
 
-/** A copy of the lines, because a flood would soon push those that the user reads out of the buffer. */
+/** A copy of the lines, because a burst of new lines would soon push the lines that the user is reading out of the buffer. */
 interface Held {
   readonly buffer: LogBuffer
   readonly lines: readonly LogLine[]
@@ -52,7 +52,7 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
     }
     if (rowToKeep.current !== undefined) element.scrollTop = rowToKeep.current * ROW_PX
     rowToKeep.current = undefined
-    // The event of a scroll arrives a frame late, and a render before it must not undo the scroll.
+    // A scroll event arrives one frame late, so the position is checked here too: a render before the event must not undo the scroll.
     if (held || hasLeftTheEnd(element, placedPx.current)) return
     if (!isAtTheEnd(element)) element.scrollTop = element.scrollHeight
     placedPx.current = element.scrollTop
@@ -61,7 +61,7 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
     placedPx.current = 0
     setHeld(undefined)
   }
-  // A browser animates a scroll, and the next new line would cancel it. So the key or the wheel itself stops the following.
+  // Browsers animate scrolling, and a new line would cancel the animation. So the key or wheel event itself stops the following.
   const pause = (): void => {
     const { scrollTop, scrollHeight, clientHeight } = scroller.current!
     if (held || !buffer || scrollHeight <= clientHeight) return

@@ -109,14 +109,14 @@ function draw(area: HTMLElement, chart: Chart, onPoint: (index: number | undefin
   }
 }
 
-/** A sample without a neighbour makes no line. */
+/** Finds the samples without a neighbour, which must be drawn as points because they make no line. */
 function lonePoints({ data }: UPlot, series: number): number[] {
   const values = [...data[series]!]
   const isSet = (at: number): boolean => typeof values[at] === 'number'
   return [...values.keys()].filter((at) => isSet(at) && !isSet(at - 1) && !isSet(at + 1))
 }
 
-/** A canvas knows neither variables nor the colour scheme. */
+/** A canvas supports neither CSS variables nor the colour scheme, so the element resolves the colour. */
 function resolved(element: HTMLElement, colour: string): string {
   element.style.color = colour
   return getComputedStyle(element).color

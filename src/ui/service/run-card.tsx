@@ -1,4 +1,4 @@
-// The recorded runs of a job, and the due times that got none.
+// The recorded runs of a job, and the scheduled times at which no run started.
 
 import type { VNode } from 'preact'
 import type { JobJson, RunJson } from '../../api/cron/json.ts'

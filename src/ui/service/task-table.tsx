@@ -1,4 +1,4 @@
-// A service's tasks, slot by slot. The tasks that have ended are folded below their successor.
+// A service's tasks, slot by slot. The tasks that have ended are collapsed below the task that replaced them.
 
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
@@ -35,7 +35,6 @@ interface TaskRowProps {
   readonly isEarlier: boolean
   /** empty ones are left out */
   readonly remarks: readonly string[]
-  /** the buttons */
   readonly children?: ComponentChildren
 }
 
@@ -137,7 +136,7 @@ function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VN
   )
 }
 
-/** The failure of a task with another spec says nothing about this one. */
+/** Shows the previous task's failure only if that task had the same spec. */
 function lastFailure(task: TaskJson, before: TaskJson | undefined): string {
   const remark = before && specsEqual(before.Spec, task.Spec) ? remarkOf(before) : ''
   return remark && `last failure: ${remark}`

@@ -84,7 +84,7 @@ function Step({ service, step }: { readonly service: OverviewService; readonly s
   const { slot, from, to, condition } = step
   const before = from && imageOf(from.Spec?.ContainerSpec?.Image)
   const after = imageOf(to?.Spec?.ContainerSpec?.Image ?? service.Image)
-  // A change of anything but the image shows only in the tasks' ids.
+  // If the image has not changed, the tasks' ids are shown instead.
   const texts = from && before === after ? [shortId(from.ID), to ? shortId(to.ID) : 'a new task'] : [before, after]
   return (
     <li class={condition.tone}>

@@ -10,9 +10,9 @@ import { LogReader } from '../model/log-reader.ts'
 import { gapsOf, type LogGaps, literalPattern } from '../model/log-text.ts'
 
 export interface LogQuery {
-  /** of the API, for a service or a task */
+  /** the API path of the log of a service or a task */
   readonly path: string
-  /** A service's log goes on, also if a manager ends its stream in order. */
+  /** True for a service's log, which is reopened even if a manager ends the stream without an error. */
   readonly isEndless: boolean
   readonly search: string
   /** lines of each task */
@@ -30,7 +30,7 @@ export interface Log {
 }
 
 const RETRY_MS = 2_000
-/** A flood must not cause a render for each chunk. */
+/** Limits the rate of renders, so that a burst of lines does not cause a render for each chunk. */
 const RENDER_EVERY_MS = 100
 
 export function useLog({ path, isEndless, search, tail }: LogQuery): Log {
@@ -83,7 +83,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
       ...grep,
       ...range,
     })
-    // A quiet log sends nothing, so a stream that lasts is the only sign of its recovery.
+    // A quiet log sends nothing, so the log counts as recovered once the stream has stayed open this long.
     const recovery = clock.setTimer(RETRY_MS, () => {
       if (isBroken) show({ state: range.follow ? 'live' : 'loading', problem: undefined })
       isBroken = false
@@ -97,7 +97,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
     return false
   }
   show({ state: 'loading', problem: undefined })
-  // A followed stream does not say where its old lines end, so these have a request of their own.
+  // A followed stream does not say where its old lines end, so the old lines are fetched with a separate request.
   let buffer = new LogBuffer()
   while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted) buffer = new LogBuffer()
   show({ buffer, state: 'live', hasEarlier: buffer.longestTail >= tail })

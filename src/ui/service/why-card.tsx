@@ -1,4 +1,4 @@
-// The reasons for the state of a service or a node, as `swarmctl why` has them.
+// The reasons for the state of a service or a node, as `swarmctl why` shows them.
 
 import type { VNode } from 'preact'
 import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'

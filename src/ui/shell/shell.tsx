@@ -31,7 +31,7 @@ const RIGHTS_EVERY_MS = 30_000
 export function Shell(): VNode {
   const { snapshot, lost } = useSnapshot()
   const status = useJson<StatusJson>('/swarmd/status', STATUS_EVERY_MS, snapshot)
-  // A change of the user's rights ends the stream.
+  // A change of the user's rights ends the snapshot's stream, so the rights are read again when the stream ends or resumes.
   const user = useJson<WhoamiJson>('/swarmd/whoami', RIGHTS_EVERY_MS, lost === undefined)
   const session = useSession()
   const main = useRef<HTMLElement>(null)

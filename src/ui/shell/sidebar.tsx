@@ -18,7 +18,7 @@ interface SidebarProps {
   readonly onSkip: () => void
 }
 
-/** The search reaches the rest. */
+/** The other entries can be found with the search. */
 const LINKS_MAX = 40
 
 export function Sidebar({ place, isLive, onSkip }: SidebarProps): VNode {

@@ -13,7 +13,7 @@ export interface ScreenEvents {
 export interface Screen {
   size(): TerminalSize
   write(bytes: Uint8Array): void
-  /** The text stays, and can be selected. */
+  /** Disables input. The text stays visible, and can be selected. */
   end(): void
 }
 

@@ -75,7 +75,7 @@ async function loadBundle(): Promise<typeof screenModule> {
     const link = { rel: 'stylesheet', href: 'terminal.css', onload: resolve, onerror: reject }
     document.head.append(Object.assign(document.createElement('link'), link))
   })
-  // With a computed address, the bundler leaves the module out of the page.
+  // The URL is computed so that the bundler does not include the module in the page's bundle.
   const loaded = import(new URL('terminal.js', location.href).href) as Promise<typeof screenModule>
   return (await Promise.all([loaded, styled]))[0]
 }
