@@ -6,12 +6,12 @@ import { resolve } from 'node:path'
 
 const DEFAULT_CONFIG = '/etc/docker/daemon.json'
 const DEFAULT_DATA_ROOT = '/var/lib/docker'
-/** As Go's strconv.ParseBool reads it. */
+/** The values that Go's strconv.ParseBool reads as false. */
 const FALSE = /^(0|f|false)$/i
 
 /**
  * Never throws: the list is empty if the engine has no name servers of its own.
- * @param dataRoot the engine's DockerRootDir, which tells it from other engines on this machine
+ * @param dataRoot the engine's DockerRootDir, which distinguishes it from other engines on this machine
  */
 export async function engineNameServers(dataRoot: string): Promise<readonly string[]> {
   const engines = await runningEngines()
@@ -27,9 +27,9 @@ export async function runningEngines(): Promise<readonly EngineSettings[]> {
 export interface EngineSettings {
   readonly dataRoot: string
   readonly nameServers: readonly string[]
-  /** `iptables`: whether it writes firewall rules. */
+  /** The setting `iptables`: whether the engine writes firewall rules. */
   readonly hasFirewall: boolean
-  /** `ip-masq` */
+  /** The setting `ip-masq`. */
   readonly masquerades: boolean
 }
 

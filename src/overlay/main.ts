@@ -96,7 +96,7 @@ async function start(options: NetOptions, log: Log): Promise<void> {
       holder.closeAll()
       continue
     }
-    // Only now, with the lock: until then, `remove` may be deleting these folders.
+    // Create the folders only after taking the lock: until then, `remove` may be deleting them.
     await mkdir(options.stateDirectory, { recursive: true, mode: 0o700 })
     await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
     await mkdir(options.pluginDirectory, { recursive: true, mode: 0o711 })

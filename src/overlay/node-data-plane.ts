@@ -68,7 +68,7 @@ export interface NodeDataPlaneOptions {
 }
 
 const AUDIT_EVERY_MS = 5000
-/** Of this many audits, one also checks the tunnels of encrypted networks. */
+/** The tunnels of encrypted networks are checked once in this many audits. */
 const TUNNEL_AUDITS = 6
 const NETWORK_TIMEOUT_MS = 8000
 const RECALL_TIMEOUT_MS = 5000
@@ -79,7 +79,7 @@ const DRAIN_POLL_MS = 250
  * shorter. It equals Docker's default stop timeout.
  */
 const UNSERVED_MAX_MS = 10_000
-/** How many containers a problem names. */
+/** Maximum number of container names in a problem's message. */
 const NAMED_MAX = 20
 const DEFAULT_PORT = 4789
 /** Distance between the VXLAN ports of nodes that share a host's network namespace. */
@@ -98,7 +98,7 @@ export class NodeDataPlane {
   readonly #encryption: Encryption
   readonly #leftovers: Leftovers
   readonly #paths: PathKeeper
-  /** End points that the saved state calls joined, although their links went with the last boot. */
+  /** End points that are joined according to the saved state, but whose links were lost in a reboot. */
   #linkless = new Set<string>()
   #forwardProblems: readonly DataPlaneProblem[] = []
   /** `KernelDataPlane.hostRuleChanges` when the host's forward chains were last read. */
@@ -399,7 +399,7 @@ export class NodeDataPlane {
     this.#names.changed(keys)
   }
 
-  /** No container can join meanwhile, since `#kernel` is not set yet. */
+  /** No container can join a network while this runs, since `#kernel` is not set yet. */
   async #findLinkless(kernel: KernelDataPlane): Promise<void> {
     const ids = [...this.engine.locals()].map(({ endpointId }) => endpointId)
     const links = ids.length > 0 ? await kernel.linkNames() : new Set()
@@ -407,7 +407,7 @@ export class NodeDataPlane {
     this.#paths.attachmentsChanged()
   }
 
-  /** Running containers follow the cluster's IPv6 prefix, because other nodes derive their IPv6 addresses from it. */
+  /** Moves running containers to the cluster's current IPv6 prefix, because other nodes derive the containers' addresses from it. */
   async #renumberContainers(kernel: KernelDataPlane, { ipv6Prefix }: DataPlaneConfig): Promise<void> {
     const { endpoints } = this.engine
     for (const [id, endpoint] of [...endpoints]) {

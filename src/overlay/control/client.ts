@@ -31,7 +31,7 @@ export interface DataPlaneFacts {
    */
   readonly egressSubnet: string
   readonly egressGateway: string
-  /** The egress network still lies in a former node subnet. It moves when the engine has removed it. */
+  /** The egress network still uses the previous node subnet. It moves to the new subnet after the engine has removed it. */
   readonly isEgressFormer?: boolean
 }
 
@@ -80,12 +80,12 @@ export interface DataPlane {
   rotateKeys(): Promise<void>
 }
 
-/** How swarmd-net watches the machine while swarmd is stopped (api/witness.ts). No method throws, or starts swarmd-net. */
+/** Controls the witness, which reports on containers while swarmd is stopped (api/witness.ts). No method throws or starts swarmd-net. */
 export interface WitnessControl {
-  /** @returns whether a leader hears the witness */
+  /** @returns whether the witness has reached a leader */
   beginWitness(call: WitnessCall): Promise<boolean>
   dismissWitness(): Promise<void>
-  /** Tasks that a witness has seen end by themselves. */
+  /** Ids of the tasks that the witness saw exit on their own while swarmd was stopped. */
   endedTasks(): Promise<readonly string[]>
 }
 

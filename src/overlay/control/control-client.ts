@@ -37,7 +37,7 @@ export async function askVersion(socketPath: string, clock: Clock, signal?: Abor
   const late = new AbortController()
   const abort = (): void => late.abort()
   const timer = clock.setTimer(ANSWER_TIMEOUT_MS, abort)
-  // Not `AbortSignal.any`, see `sleep`: this runs before each change, with a signal that lives as long as swarmd.
+  // Avoids `AbortSignal.any`, which would leak (see `sleep`): this runs before each change, and the signal lives as long as swarmd.
   if (signal?.aborted) abort()
   signal?.addEventListener('abort', abort)
   try {

@@ -51,7 +51,7 @@ export interface ControlCalls {
   readonly Upgrade: { readonly request: { readonly program: string }; readonly answer: object }
   readonly Probe: { readonly request: ProbeRequest; readonly answer: ProbeAnswer }
   readonly RotateKeys: { readonly request: object; readonly answer: object }
-  /** Starts a witness. Answers when a leader has heard it, or after WITNESS_ANSWER_MS. */
+  /** Starts the witness. Answers when it has reached a leader, or after WITNESS_ANSWER_MS. */
   readonly Witness: { readonly request: WitnessCall; readonly answer: { readonly isHeard: boolean } }
   readonly DismissWitness: { readonly request: object; readonly answer: object }
   /** Ends all processes of swarmd-net. Its links and rules stay in the kernel. */

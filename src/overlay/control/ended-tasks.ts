@@ -1,5 +1,5 @@
-// The witness's record of tasks that have ended by themselves while swarmd was stopped. After a restart of the engine, nothing else tells
-// their exit code 0 from that of containers which the engine has stopped.
+// The file in which the witness lists the tasks that exited on their own while swarmd was stopped. After a restart of the engine, only this
+// file distinguishes them from containers that the engine stopped, which may also have exit code 0.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'

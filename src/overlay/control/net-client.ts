@@ -94,7 +94,7 @@ export class NetClient implements DataPlane, WitnessControl {
   async facts(): Promise<DataPlaneFacts> {
     const { pid, facts } = await this.#connect()
     if (pid === this.#syncedPid || !this.#sending) return facts
-    // The first state brings the cluster's ranges.
+    // The facts depend on the cluster's address ranges, which swarmd-net receives with the first desired state.
     await this.#allSent(this.#closed.signal)
     return (await this.#connect()).facts
   }

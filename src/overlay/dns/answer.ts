@@ -12,7 +12,7 @@ export type OwnAnswer = Pick<Reply, 'rcode' | 'records'>
 export interface Link {
   readonly alias: string
   readonly target: string
-  /** The network on which `target` is looked up: its id in the cluster, or else the engine's. */
+  /** The network on which `target` is looked up: the cluster's id of the network, or the engine's id if it is no cluster network. */
   readonly networkId: string
 }
 
@@ -23,7 +23,7 @@ export interface NameScope {
   /** Its user-defined networks of the engine, sorted by name. As in Docker, they come after those of the cluster. */
   readonly engineNetworkIds: readonly string[]
   readonly links: readonly Link[]
-  /** Empty unless it is a task of a stack. */
+  /** Name of the container's stack; empty if the container is not a task of a stack. */
   readonly stack: string
 }
 
@@ -33,8 +33,8 @@ export interface Names {
 }
 
 /**
- * As in Docker, all other types are forwarded even for a container's name: it may be the alias of a public domain, whose zone a program
- * looks for. MX has an empty answer, so that mail goes to the name's address.
+ * As in Docker, queries of all other types are forwarded, even for a container's name: the name may be an alias that equals a public
+ * domain, whose DNS zone a program looks up. MX gets an empty answer, so that mail goes to the name's address.
  */
 const OWN_TYPES: ReadonlySet<number> = new Set([TYPE.A, TYPE.AAAA, TYPE.MX])
 

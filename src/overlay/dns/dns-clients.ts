@@ -21,9 +21,9 @@ export interface EngineView {
 
 /** A container as the name server sees it. Containers with the same networks and name servers share one object. */
 export interface DnsClient extends NameScope {
-  /** A task on cluster networks alone, of which the engine tells nothing. */
+  /** True for a task that is only on cluster networks: the cluster's records describe it, and the engine is not asked. */
   readonly isKnownByRecords: boolean
-  /** Empty if the engine has not told of the container. It tells of few tasks. */
+  /** Empty if the container has not been read from the engine. Most tasks never are. */
   readonly containerId: string
   /** Whether queries for names outside the cluster are forwarded. False for containers that cannot reach the outside. */
   readonly forwards: boolean
@@ -126,12 +126,12 @@ function clientOf(
   // `attachments`: a container with host-mode ports uses a bridge network of the engine.
   const hasEgress = (local: LocalAttachment) =>
     isGateway(local) || local.others === 'gateway' || networks.get(local.networkId)?.internal === false
-  // swarmd gives most containers this name server as their own
+  // swarmd sets this name server in the DNS settings of most containers; it must not forward queries to itself
   const gateways = overlays.flatMap(({ networkId }) => networks.get(networkId)?.subnets ?? [])
   const ours = new Set([DNS_ADDRESS, RESOLVER_ADDRESS, ...gateways.map(({ gateway }) => gateway)])
   const asked = [...attachments.flatMap((local) => local.nameServers ?? []), ...(container?.nameServers ?? [])]
   const requested = [asked, names.nameServers].map((list) => list.filter((server) => !ours.has(server)))
-  // Localhost means the container itself. From here, it is reached at its address on an overlay.
+  // A name server on localhost runs in the container itself. This process reaches it at the container's overlay address.
   const itself = overlays.flatMap(({ addresses }) => addresses).find((address) => !address.includes(':'))
   const nameServers = (requested.find((list) => list.length > 0) ?? []).map((server) =>
     server === '127.0.0.1' || server === '::1' ? (itself ?? server) : server,

@@ -68,7 +68,7 @@ const CONNECTIONS_MAX = 500
 const CONNECTIONS_EACH_MAX = 50
 /** Limit of one container's forwarded queries that wait for an answer. */
 const FORWARDED_EACH_MAX = 200
-/** How long a query waits for a change that the engine has announced. */
+/** Longest time that a query waits while a changed container is read from the engine. */
 const SETTLE_MS = 1000
 /** Zone transfers and similar query types. They are not forwarded, since their answers may consist of several messages. */
 const META_TYPES: ReadonlySet<number> = new Set([249, 250, 251, 252, 253, 254])
@@ -211,7 +211,7 @@ export class DnsServer {
     })
   }
 
-  /** A program may ask before the engine has told of its container, or of the sibling that has just started. */
+  /** A query can arrive before its container, or another one that has just started, has been read from the engine. It then waits. */
   #settling(client: DnsClient, query: Query): Promise<unknown> | undefined {
     const { containerId, engineNetworkIds: networkIds, isKnownByRecords } = client
     if (containerId === '') return isKnownByRecords ? undefined : this.#options.engine.settling()

@@ -25,7 +25,7 @@ const PORT = 53
  * @throws system errors
  */
 export function namespaceId(path: string): string {
-  // Audits ask often. The file is in memory, so the thread pool would cost more than the call.
+  // Synchronous, since audits call this often and the file is in memory: the thread pool would cost more than the call.
   return String(statSync(path).ino)
 }
 

@@ -106,7 +106,7 @@ export class NameTable {
   /**
    * @param networkIds networks of the client; if several of them have the name, the first one is used
    * @param name in the notation of Query.name
-   * @param stack the client's stack: a short name of its services means them, even if others have the name too
+   * @param stack the client's stack; the short names of its services take precedence over equal names outside the stack
    */
   find(networkIds: readonly string[], name: string, stack = ''): Found {
     if (name.endsWith(BACKEND_SUFFIX)) return this.#backends(name.slice(0, -BACKEND_SUFFIX.length))
@@ -169,7 +169,7 @@ export class NameTable {
     return tasks.filter(({ type }) => (type === TYPE.A) === (parsed.family === 4)).map(({ text }) => text)
   }
 
-  /** Any container that knows a service's id can ask, but only the proxy can connect to these addresses. */
+  /** Resolves the HTTP proxy's back ends. Any container that knows the service's id can ask, but only the proxy can connect to them. */
   #backends(serviceId: string): Found {
     const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
     const service = ingress?.serviceNodes.get(serviceId)
@@ -259,7 +259,7 @@ function findIn(zone: Zone, name: string): Found {
   return hosts ? serving([...hosts]) : found
 }
 
-/** The service of a stack that has this name in the stack's file. */
+/** Finds a stack's service by its short name, which is its name in the Compose file. */
 function ofStack(zone: Zone, short: string, stack: string): Iterable<ServiceNode> | undefined {
   if (stack === '') return undefined
   const services = [...(zone.services.get(`${nameKey(stack)}_${short}`) ?? [])]
@@ -267,7 +267,7 @@ function ofStack(zone: Zone, short: string, stack: string): Iterable<ServiceNode
   return own.length > 0 ? own : undefined
 }
 
-/** Finds the forms of a name that begin with the name of a service. */
+/** Resolves the names `SERVICE`, `tasks.SERVICE`, `all.tasks.SERVICE` and `SLOT.SERVICE`. */
 function findAmong(servicesOf: (name: string) => Iterable<ServiceNode> | undefined, name: string): Found {
   const services = [...(servicesOf(name) ?? [])]
   if (services.length > 0) {

@@ -1,5 +1,5 @@
-// Finds out whether the node's own name servers are dead. One failed lookup proves nothing, since a single domain may be at fault. So
-// it then asks them for the root zone, until they answer that or any other question. A node whose lookups succeed asks nothing.
+// Detects that the node's upstream name servers are down. One failed lookup proves nothing, since a single domain may be at fault. So after
+// a failure, this class queries the root zone until the servers answer any query. It sends nothing while lookups succeed.
 
 import { type DataPlaneProblem, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
 import type { Random } from '../../lib/random.ts'
@@ -8,7 +8,7 @@ import { lookUp, type NameServer, type Transport } from './lookup.ts'
 import { parseMessage, type Query, RCODE, type Response } from './message.ts'
 
 export interface UpstreamWatchOptions {
-  /** those of containers that have none of their own */
+  /** Returns the name servers for containers that have none configured. */
   readonly servers: () => readonly string[]
   readonly onChange: () => void
   readonly udp: Transport
@@ -21,12 +21,12 @@ export interface UpstreamWatchOptions {
 const ROOT_QUESTION = Buffer.from('0000010000010000000000000000020001', 'hex')
 const CHECKS = 3
 const BETWEEN_MS = 3_000
-/** Dead servers are no problem if no container has needed them for this long. */
+/** Dead servers are no longer checked or reported if no container's lookup has failed for this long. */
 const NEEDED_MS = 300_000
 
 export class UpstreamWatch {
   readonly #options: UpstreamWatchOptions
-  /** Set from a failure until the next answer. */
+  /** The running series of checks. Set from a failed lookup until the next answer. */
   #series: { failures: number; timer?: Timer } | undefined
   #failedAtMs = 0
   #message = ''
@@ -39,9 +39,9 @@ export class UpstreamWatch {
     return this.#message === '' ? [] : [{ code: UPSTREAM_DNS_DEAD, message: this.#message, subject: '' }]
   }
 
-  /** Takes the outcome of a container's lookup. */
+  /** Must be called with the outcome of each forwarded query. */
   observe({ name }: Pick<Query, 'name'>, asked: readonly NameServer[], response: Response | undefined): void {
-    // A name without a dot means a service that does not exist yet.
+    // A failed lookup of a name without a dot is ignored: it is probably for a service that does not exist yet.
     if (isAnswer(response) ? !this.#series : !name.includes('.')) return
     const own = this.#options.servers()
     if (asked.length !== own.length || !asked.every(({ address }) => own.includes(address))) return
@@ -53,7 +53,7 @@ export class UpstreamWatch {
     if (!this.#series) void this.#check()
   }
 
-  /** Forgets all failures, and asks no more until the next one. */
+  /** Forgets all failures, and stops the checks until the next lookup fails. */
   reset(): void {
     this.#series?.timer?.cancel()
     this.#series = undefined

@@ -1,5 +1,5 @@
-// Sets up what the engine leaves undone inside a container on cluster networks: the way from 127.0.0.11 to the name server, the names
-// of its links, and its own name in /etc/hosts.
+// Does the setup that the engine leaves out in a container on cluster networks: redirects DNS queries from 127.0.0.11 to our name server,
+// renames the container's links, and corrects its own entry in /etc/hosts.
 
 import { statfsSync } from 'node:fs'
 import { completeRanges } from '../../api/node-ranges.ts'
@@ -26,16 +26,16 @@ export interface ContainerSetupOptions {
 }
 
 interface SetupState {
-  /** The script that has run last; empty: none. */
+  /** The `nft` script that last ran in the container's namespace; empty: none. */
   script: string
-  /** The addresses at which the container has had the name server. Its settings in the engine may name one of them. */
+  /** All addresses at which the container has reached our name server. Its DNS settings in the engine may contain one of them. */
   readonly servers: Set<string>
   /** The last change of the rules; the next one waits for it. */
   turn: Promise<void>
   isAwaited: boolean
-  /** Names that links must still get, by the id of their end point. */
+  /** New names for links that are not renamed yet, by the id of their end point. */
   readonly renames: Map<string, string>
-  /** The engine's hosts file, if it is a plain container. */
+  /** The hosts file that the engine wrote. Used only for plain containers, which are not tasks of a service. */
   hosts: Promise<Hosts | undefined> | undefined
 }
 
@@ -44,9 +44,9 @@ interface Hosts {
   readonly subnets: readonly string[]
 }
 
-/** The type of a file on which a namespace is mounted, as statfs returns it. */
+/** The file system type that statfs returns for a mounted namespace. */
 const NSFS = 0x6e736673
-/** After it has created the namespace, an older engine needs more than 100 ms until the container's program starts. */
+/** Short enough to set the rules in time: an older engine starts the program more than 100 ms after creating the namespace. */
 const NAMESPACE_POLL_MS = 5
 /** After this many polls the start has failed or hangs, and a poll each second is enough. */
 const QUICK_POLLS = 12_000
@@ -63,7 +63,7 @@ export class ContainerSetup {
     this.#options = options
   }
 
-  /** Sets the rules of all running containers: an older version may have started them, or ended during their start. Never rejects. */
+  /** Sets the DNS rules of all running containers, since the previous swarmd-net may have been older or ended too early. Never rejects. */
   async restore(): Promise<void> {
     for (const sandbox of new Set([...this.#options.locals()].flatMap((local) => local.sandbox ?? []))) {
       if (!this.#closed.signal.aborted) await this.#leadQueries(sandbox)
@@ -71,9 +71,9 @@ export class ContainerSetup {
   }
 
   /**
-   * Call this before the engine gets the answer to its Join. Never rejects.
-   * @param linkName the name that the link is to have
-   * @returns the prefix of the link's name
+   * Call this before answering the engine's Join. Never rejects.
+   * @param linkName the requested name of the link in the container
+   * @returns the prefix from which the engine forms the link's name
    */
   async joined(local: LocalAttachment, linkName: string | undefined): Promise<string> {
     const { sandbox = '', endpointId } = local
@@ -84,7 +84,7 @@ export class ContainerSetup {
     return prefix
   }
 
-  /** Call this when the engine has placed the link, which is before the container's program starts. Never rejects. */
+  /** Call this after the engine has moved the link into the container, and before the container's program starts. Never rejects. */
   async placed(local: LocalAttachment): Promise<void> {
     const { sandbox = '', endpointId } = local
     const renames = this.#setups.get(sandbox)?.renames
@@ -101,12 +101,12 @@ export class ContainerSetup {
     if (local) await this.#correctHosts(local, true)
   }
 
-  /** Call this when the attachment is no longer among the locals. Never rejects. */
+  /** Call this after the attachment was removed from `locals`. Never rejects. */
   async left({ sandbox = '', addresses }: LocalAttachment): Promise<void> {
     const setup = this.#setups.get(sandbox)
     if (!setup) return
     await this.#leadQueries(sandbox)
-    // the engine does not find a corrected line again
+    // the engine does not recognise a line that we have corrected in the hosts file, so we remove the line
     const own = addresses.map((address) => `${address}/32`).filter((subnet) => !subnet.includes(':'))
     await setup.hosts?.then((hosts) => hosts && correctHostsFile(hosts.path, own)).catch(() => {})
     if (this.#attachmentsOf(sandbox).length === 0) this.#setups.delete(sandbox)
@@ -136,7 +136,7 @@ export class ContainerSetup {
     return [...this.#options.locals()].filter((local) => local.sandbox === sandbox)
   }
 
-  /** Resolves when the rules are set, or at once if the namespace is still to come. */
+  /** Redirects the container's DNS queries. Resolves when the rules are set, or at once if the namespace does not exist yet. */
   async #leadQueries(sandbox: string): Promise<void> {
     const setup = this.#setupOf(sandbox)
     if (hasNamespace(sandbox)) {
@@ -164,7 +164,7 @@ export class ContainerSetup {
     const script = resolverScript(resolverPath(attachments, state()), setup.servers)
     if (script === setup.script) return
     try {
-      // as an argument, because old versions of nft cannot read a socket
+      // the script is an argument, because old versions of nft cannot read from a stdin that is a socket
       succeed(await commands.host('nsenter', [`--net=${sandbox}`, 'nft', script]), 'nft')
       setup.script = script
     } catch (error) {
@@ -173,7 +173,7 @@ export class ContainerSetup {
     }
   }
 
-  /** @param mayHaveNewEgress the engine may have created the egress network since the last look at its subnets */
+  /** @param mayHaveNewEgress the engine may have created the egress network since its subnets were last read */
   async #correctHosts({ sandbox = '' }: LocalAttachment, mayHaveNewEgress = false): Promise<void> {
     const setup = this.#setups.get(sandbox)
     const overlay = this.#attachmentsOf(sandbox).find((local) => this.#mayBePlain(local))
@@ -189,7 +189,7 @@ export class ContainerSetup {
     }
   }
 
-  /** The record of a new plain container may still be on its way. */
+  /** Whether the attachment may be a plain container's, on an overlay. Also true without a record, which may not have arrived yet. */
   #mayBePlain({ networkId, addresses: [address = ''] }: LocalAttachment): boolean {
     const { networks, endpoints } = this.#options.state()
     if (networks.get(networkId)?.ingress !== false) return false

@@ -1,5 +1,5 @@
-// The few requests that swarmd-net sends to the Docker Engine. They name no API version, so that every engine answers in its own.
-// They do without dockerode, which would add 3 MiB to a process that every node runs.
+// The few requests that swarmd-net sends to the Docker Engine. They name no API version, so every engine uses its own. They avoid
+// dockerode, which would add 3 MiB to a process that runs on every node.
 
 import { type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
@@ -21,7 +21,7 @@ export async function askEngine<T>(engine: EngineLocation, path: string, signal:
   return response && ((await json(response)) as T)
 }
 
-/** Resolves when the engine has begun to send its events. They end with the engine. Throws as `askEngine`. */
+/** Resolves when the event stream is open. The stream ends when the engine stops. Throws the same errors as `askEngine`. */
 export async function engineEvents(
   engine: EngineLocation,
   filters: Filters,

@@ -1,5 +1,5 @@
-// Follows the running containers of the Docker Engine, for the names that only the engine knows. Tasks on cluster networks alone are
-// left out, since the cluster's records say all about them. While the engine is away, the last state stays.
+// Tracks the running containers of the Docker Engine, to learn the names that only the engine knows. Tasks that are only on cluster
+// networks are skipped, since the cluster's records describe them. While the engine is down, the last known state is kept.
 
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -52,7 +52,7 @@ interface EngineEvent {
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> }
 }
 
-/** One run of the engine. */
+/** State of one connection to the engine. It is discarded when the event stream ends. */
 interface Run {
   readonly engine: EngineLocation
   readonly signal: AbortSignal
@@ -70,7 +70,7 @@ interface Reading {
 
 export interface EngineContainersOptions {
   readonly location: () => EngineLocation | undefined
-  /** Called when a plain container was read. */
+  /** Called after a container that is not a task was inspected. */
   readonly onRead: (endpointIds: readonly string[]) => void
   readonly log: Log
 }
@@ -87,7 +87,7 @@ export class EngineContainers {
   #nameServers: readonly string[] = []
   #names: EngineNames | undefined
   #run: Run | undefined
-  /** Set until the first list of a run is read. */
+  /** Set from the connection to the engine until its containers have been listed. */
   #listing: Promise<void> | undefined
   #isWanted = false
 
@@ -95,15 +95,15 @@ export class EngineContainers {
     this.#options = options
   }
 
-  /** Another object after each change. */
+  /** Returns a new object after each change, so callers can detect changes by identity. */
   get names(): EngineNames {
     this.#names ??= new EngineNames(this.#containers.values(), this.#nameServers)
     return this.#names
   }
 
   /**
-   * Connects to the engine unless it is connected. Call this at each sign of the engine. There is no timer for it, because systemd would
-   * start an engine that its owner has stopped.
+   * Connects to the engine unless already connected. Call this whenever there is evidence that the engine runs. No timer does it, because a
+   * connection makes systemd start an engine that the administrator has stopped.
    */
   wake(): void {
     const engine = this.#options.location()
@@ -113,8 +113,8 @@ export class EngineContainers {
   }
 
   /**
-   * Resolves when `names` has the changes that the engine has announced; `undefined`: it has them.
-   * @param concern only changes of this container and of these networks count; `undefined`: all
+   * Resolves when `names` includes all changes that the engine's events have announced; `undefined`: it already does.
+   * @param concern wait only for changes of this container and of these networks; `undefined`: wait for all
    */
   settling(concern?: {
     readonly containerId: string
@@ -146,7 +146,7 @@ export class EngineContainers {
     })?.Id
   }
 
-  /** The kernel settings of the running container with this end point; `undefined`: there is none, or the engine is away. */
+  /** The sysctls of the running container with this end point; `undefined`: there is no such container, or the engine is down. */
   async sysctlsOf(endpointId: string, signal: AbortSignal): Promise<Readonly<Record<string, string>> | undefined> {
     if (!this.#run?.dataRoot) return undefined
     const { engine } = this.#run
@@ -220,8 +220,8 @@ export class EngineContainers {
   }
 
   /**
-   * Reads a container again, after the readings of it that are under way. Never rejects.
-   * @param networkId the network that it has joined or left; empty: none
+   * Inspects a container again, after its pending inspections. Never rejects.
+   * @param networkId the network that the container has joined or left; empty: none
    */
   #read(run: Run, id: string, networkId: string): Promise<void> {
     const before = this.#readings.get(id)
@@ -270,7 +270,7 @@ async function networkOf({ engine, networks, signal }: Run, id: string): Promise
   return found
 }
 
-/** The part of a node-local network, such as a macvlan, counts as the engine's own: only the engine knows its names. */
+/** A node-local network of the cluster, such as a macvlan, counts as the engine's own: only the engine knows the names on it. */
 function kindOf({ Name, Driver, Labels }: ListedNetwork): EngineAttachment['kind'] {
   if (OUR_DRIVER.test(Driver) || Labels?.[NETWORK_ID_KEY] === PORTS_NETWORK_ID) return 'cluster'
   return Name === 'bridge' ? 'bridge' : 'own'

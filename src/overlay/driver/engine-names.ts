@@ -21,7 +21,7 @@ export interface EngineAttachment {
 export interface EngineContainer {
   readonly id: string
   readonly isTask?: boolean
-  /** The user's part of HostConfig.Dns. */
+  /** The name servers that the user set in HostConfig.Dns, without those that swarmd added. */
   readonly nameServers: readonly string[]
   readonly attachments: readonly EngineAttachment[]
 }
@@ -77,7 +77,7 @@ export class EngineNames {
   }
 }
 
-/** Both names of a link, in the notation of Query.name. */
+/** Parses a `--link` entry into alias and target, both in the notation of Query.name. */
 export function parseLink(link: string): { readonly alias: string; readonly target: string } {
   const [target = '', alias = target] = link.split(':').map((path) => path.slice(path.lastIndexOf('/') + 1))
   return { alias: nameKey(alias), target: nameKey(target) }

@@ -1,5 +1,5 @@
-// Reads from the Docker Engine what a damaged or outdated EngineState lacks. The engine announces each network and end point only once,
-// but it keeps all that it has told the driver.
+// Reads the networks and end points that a damaged or outdated EngineState lacks from the Docker Engine. The engine announces each of them
+// to the driver only once, but its API still lists them.
 
 import { errorMessage } from '../../lib/errors.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
@@ -27,7 +27,7 @@ interface Settings {
   readonly DriverOpts?: Readonly<Record<string, string>> | null
 }
 
-/** Only an inspection has `SandboxKey` and `DriverOpts`. */
+/** `SandboxKey` and `DriverOpts` are only in the answer to an inspect request, not in the list of containers. */
 interface Container {
   readonly Id: string
   readonly NetworkSettings: {
@@ -40,7 +40,7 @@ export interface EngineRecallOptions {
   readonly engine: EngineState
   /** the engine's name of this node's network driver */
   readonly driver: string
-  /** An engine that starts answers nothing until the driver has answered it, so each recall has a time limit. */
+  /** Returns a timeout signal. Each read needs one, because a starting engine answers no request until the driver has answered it. */
   readonly limit: () => AbortSignal
   readonly log: Log
 }
@@ -53,9 +53,9 @@ export class EngineRecall {
   }
 
   /**
-   * Whether the saved states can be applied without cutting off a container that runs. If not, the kernel has to stay as it is until swarmd
-   * has sent the present state and said where the engine is.
-   * @param links the bridge ports of containers
+   * Whether the saved state can be applied without disconnecting a running container. If not, the kernel must stay unchanged until swarmd
+   * has sent the current state and the engine's address.
+   * @param links names of the containers' bridge ports
    */
   explains(links: readonly string[], { self, networks }: DesiredState): boolean {
     const { engine } = this.#options
@@ -64,7 +64,7 @@ export class EngineRecall {
     return links.length === 0 || (!!self && hasNetworks && (!!engine.location || this.#unknown(links).length === 0))
   }
 
-  /** Adds the driver's networks. Never rejects. */
+  /** Adds the missing networks of our driver to the EngineState. Never rejects. */
   networks(): Promise<void> {
     return this.#try((location, signal) => this.#readNetworks(location, signal))
   }
@@ -111,7 +111,7 @@ export class EngineRecall {
     const network = engine.networks.get(NetworkID)
     if (!network) return
     const { id: engineNetworkId, networkId } = network
-    // The IPv6 address on a gateway network is the driver's own addition.
+    // Leaves out the IPv6 address on a gateway network, which the driver adds itself.
     const addresses = [IPAddress, GlobalIPv6Address].filter((address) => isIn(network, address))
     const local = {
       endpointId,

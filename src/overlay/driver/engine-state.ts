@@ -25,11 +25,11 @@ export interface EngineEndpoint {
   readonly joined: boolean
   /** Number of our driver's networks that the container joins when it starts; absent: 1. */
   readonly siblings?: number
-  /** The name that the link is to have in the container; absent: the engine numbers it. */
+  /** The requested name of the link in the container; absent: the engine chooses a numbered name. */
   readonly linkName?: string
   /** The prefix of the container's IPv6 address, if it is on the gateway network; absent: the default. */
   readonly ipv6Prefix?: string
-  /** True: the container has got that address, or has switched IPv6 off. */
+  /** True if the container has got its IPv6 address on the gateway network, or has disabled IPv6. */
   readonly isIpv6Settled?: boolean
 }
 

@@ -53,7 +53,7 @@ async function settle(
   const state = host.state()
   const network = host.engine.networks.get(local.engineNetworkId)
   const gateway = network && gatewayOf(state, network)
-  // a move of the prefix comes first
+  // wait until the container has been moved to the current IPv6 prefix
   if (!gateway || ipv6Prefix !== completeRanges(state.self?.ranges).ipv6Prefix) return false
   const sysctls = await containers.sysctlsOf(local.endpointId, signal)
   if (!sysctls) return false

@@ -3,7 +3,7 @@
 /** Docker's option of an end point that names its link. */
 export const LINK_NAME_KEY = 'com.docker.network.endpoint.ifname'
 
-/** Prefix of the link for egress. With `eth`, the engine would often give this link the name `eth0`, which programs take for their own. */
+/** Prefix of the egress link. With `eth`, the engine would often name it `eth0`, which programs assume to be their main link. */
 export const EGRESS_LINK_PREFIX = 'ethgw'
 
 const DEFAULT_PREFIX = 'eth'
@@ -17,7 +17,7 @@ export function isLinkName(name: string): boolean {
 
 export interface LinkNaming {
   readonly prefix: string
-  /** The name that the link must get after the engine has placed it; `undefined`: the engine's name stays. */
+  /** The name that the link must get after the engine has moved it into the container; `undefined`: the engine's name stays. */
   readonly rename: string | undefined
 }
 

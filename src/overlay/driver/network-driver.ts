@@ -24,7 +24,7 @@ import { isLinkName, LINK_NAME_KEY } from './link-name.ts'
 /** What the drivers need from the data plane. */
 export interface DriverHost {
   readonly engine: EngineState
-  /** Reads the networks that `engine` lacks from the engine. */
+  /** Asks the Docker Engine for the networks that are missing in `engine`. */
   readonly recall?: () => Promise<void>
   readonly state: () => DesiredState
   /** Resolves when the kernel has the network. @throws {CodedError} NETWORK_UNKNOWN after a timeout */
@@ -33,7 +33,7 @@ export interface DriverHost {
   readonly attach: (local: LocalAttachment) => Promise<unknown>
   readonly detach: (endpointId: string) => Promise<void>
   readonly containerSetup: Pick<ContainerSetup, 'joined' | 'placed' | 'left'>
-  /** What this machine has now. */
+  /** This machine's current IPv6 support. */
   readonly ipv6: () => Ipv6Support | undefined
 }
 
@@ -145,8 +145,8 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
 }
 
 /**
- * Whether containers on this network get an IPv6 address of the gateway network: if this machine has IPv6, or if another node can pass
- * IPv6 clients on to them. Otherwise it would be useless, and engines before 25 start two processes for each, which delays the start.
+ * Whether containers on this network need an IPv6 address on the gateway network. They do if this machine has IPv6, or if another node can
+ * forward IPv6 clients to them. A needless address delays the start, since engines before 25 run two processes to add it.
  */
 export function needsIpv6(own: Ipv6Support | undefined, { networks, peers }: DesiredState, networkId: string): boolean {
   if (!carriesIpv6(gatewayNetwork(networks.values())?.mtu ?? 0)) return false
@@ -155,7 +155,7 @@ export function needsIpv6(own: Ipv6Support | undefined, { networks, peers }: Des
   return own === 'address' || (isIngress && [...peers.values()].some(({ ipv6 }) => ipv6 === 'address'))
 }
 
-/** The engine asks this after each Join, when it has placed the link. */
+/** The engine calls this after each Join, once it has moved the link into the container. */
 async function describeEndpoint(host: DriverHost, request: Answer): Promise<Answer> {
   const known = host.engine.endpoints.get(text(request.EndpointID))
   if (known?.joined) await host.containerSetup.placed(known.local)
@@ -215,12 +215,12 @@ async function join(host: DriverHost, siblings: Siblings, request: Answer): Prom
   }
   const DstPrefix = await host.containerSetup.joined(local, known.linkName)
   const { gateway } = networkOf(host, request)
-  // The gateway must fit the address that the engine has, even if the prefix has moved since.
+  // The gateway must match the address that the engine was given, even if the cluster's IPv6 prefix has changed since.
   const { ipv6Prefix = DEFAULT_NODE_RANGES.ipv6Prefix } = known
   const InterfaceName = { SrcName: containerPort(endpointId), DstPrefix }
   if (!gateway) return { InterfaceName, DisableGatewayService: true }
   if (local.others === 'gateway') {
-    // The engine would choose among several gateways by the networks' names. The name server stays behind this one.
+    // No default gateway here: among several, the engine would choose by network name. Only the name server is routed through this link.
     const StaticRoutes = [{ Destination: `${DNS_ADDRESS}/32`, RouteType: NEXT_HOP, NextHop: gateway.address }]
     return { InterfaceName, DisableGatewayService: true, StaticRoutes }
   }

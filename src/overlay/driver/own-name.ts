@@ -1,14 +1,14 @@
-// The engine lists all addresses of a container under its host name in /etc/hosts, also that of its hidden egress link. A program that
-// looks up its own name could then announce an address that nobody reaches. Engine 28 also writes the IPv4 addresses of
-// a network driver as IPv6 addresses, `::ffff:10.0.1.5`. Tasks have a hosts file from swarmd instead.
+// Corrects a container's own entries in /etc/hosts. The engine lists all addresses under the host name, including that of the hidden egress
+// link, so a program that looks up its own name could announce an unreachable address. Engine 28 also writes a network driver's IPv4
+// addresses as IPv6 addresses (`::ffff:10.0.1.5`). Tasks are not affected: they get their hosts file from swarmd.
 
 import { constants, open } from 'node:fs/promises'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 
-/** The container can write to the file. */
+/** Larger files are left alone: the container can write to the file, so it may have any size. */
 const FILE_BYTES_MAX = 1024 * 1024
 
-/** Writes IPv4 addresses plainly, and removes the lines of addresses in these subnets, except for their gateways. */
+/** Removes `::ffff:` from IPv4 addresses, and removes the lines of addresses in these subnets, except for their gateways. */
 export function correctedHosts(hosts: string, subnets: readonly string[]): string {
   const cidrs = subnets.flatMap((subnet) => parseCidr(subnet) ?? [])
   const isHidden = (line: string) => {
@@ -34,7 +34,7 @@ export interface NamedContainer {
   readonly Config?: { readonly Hostname?: string; readonly Domainname?: string }
 }
 
-/** Adds lines for the container's own name if it has none. Older engines remove them all when it leaves one network. Never rejects. */
+/** Adds the container's host name if it is missing: older engines remove it when the container leaves any network. Never rejects. */
 export async function restoreOwnName(
   { Id, HostsPath = '', Config }: NamedContainer,
   addresses: readonly string[],

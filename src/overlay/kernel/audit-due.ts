@@ -1,5 +1,5 @@
-// Decides when to compare the kernel with the desired state. Such an audit finds changes that neither the Watcher nor `hostSigns`
-// reports. It starts about 20 programs, so it is a large part of what a node costs at rest.
+// Decides when to compare the kernel with the desired state. Such an audit finds changes that neither the Watcher nor `hostSigns` reports.
+// It starts about 20 programs, so it is a large part of an idle node's load.
 
 export interface AuditFacts {
   /** since the last audit */
@@ -12,7 +12,7 @@ export interface AuditFacts {
 }
 
 const EVERY_MS = { inDoubt: 15_000, afterChange: 60_000, atRest: 300_000 } as const
-/** The counters of stopped tasks and the leftovers of a crashed engine are removed by the second audit that sees them. */
+/** Two, because the counters of stopped tasks and a crashed engine's leftovers are removed only by the second audit that sees them. */
 const AUDITS_AFTER_CHANGE = 2
 
 export function isAuditDue({ elapsedMs, calmAudits, isInDoubt, hasHostChanged }: AuditFacts): boolean {

@@ -24,7 +24,7 @@ export class Commands {
   readonly #prompt: NftPrompt | undefined
   #dialect: Promise<NftDialect> | undefined
 
-  /** @param clock with it, shells and an `nft` wait for the next commands, which makes them faster; the caller must then call `close` */
+  /** @param clock if given, shells and an `nft` process are kept running to make commands faster; the caller must then call `close` */
   constructor(namespaces: Namespaces, clock?: Clock) {
     this.#namespaces = namespaces
     this.#launchers = clock && {

@@ -61,7 +61,7 @@ export async function renameContainerLink(
     await inside(commands, sandbox, [
       `link set dev ${old} down`,
       `link set dev ${old} name ${name} up`,
-      // the engine finds the link by its old name when it takes the link out
+      // the engine looks for the link under its old name when it removes the link from the container
       `link property add dev ${name} altname ${old}`,
     ])
   } catch (error) {

@@ -1,10 +1,10 @@
-// The links that containers have in the data plane's namespace, before this process has taken that over.
+// Lists the containers' links in the data plane's namespace. This works before the process has set up its data plane.
 
 import { existsSync } from 'node:fs'
 import { BRIDGE_PORT_PREFIX, type DataPlaneConfig, namespacePath } from '../records/data-plane-config.ts'
 import { hostCommand } from './host-command.ts'
 
-/** The names of their bridge ports; none after a boot. */
+/** Returns the names of the containers' bridge ports; empty after a reboot. */
 export async function containerLinks(config: DataPlaneConfig): Promise<readonly string[]> {
   const path = namespacePath(config)
   if (!existsSync(path)) return []

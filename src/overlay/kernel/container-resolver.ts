@@ -1,5 +1,5 @@
-// Leads a container's DNS queries for 127.0.0.11 to the data plane's name server, by rules in the container's own network namespace.
-// The engine's resolver at that address knows only the containers of its own node, and ends with the engine.
+// Redirects a container's DNS queries for 127.0.0.11 to the data plane's name server, with rules in the container's network namespace. The
+// engine's resolver at that address knows only the containers of its own node, and stops when the engine stops.
 
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'
@@ -16,7 +16,7 @@ export interface ResolverPath {
 
 const TABLE = 'ip swarmctl'
 const LOOPBACK = '127.0.0.1'
-/** Replaces RESOLVER_ADDRESS in the queries whose source was replaced, so that their answers can be told from all others. */
+/** Replaces RESOLVER_ADDRESS in queries whose source address was rewritten, so that the rules can recognise their answers. */
 const STAND_IN = '127.77.53.11'
 
 /**
@@ -42,10 +42,10 @@ export function resolverPath(
 }
 
 /**
- * The `nft` script that replaces the container's rules; without a path, it leaves only a `refusal`. The kernel routes no packet from or to
- * 127.0.0.1 over a link, so this address is replaced before routing and restored after it. `route_localnet` would be simpler, but it
- * opens the container's loopback ports to its neighbours.
- * @param gateways those of the overlays that the container has been on
+ * Returns the `nft` script that replaces the container's rules. Without `path`, only the rule from `refusal` remains.
+ * The kernel routes no packet from or to 127.0.0.1 over a link, so this address is replaced before routing and restored after it.
+ * `route_localnet` would be simpler, but it opens the container's loopback ports to its neighbours.
+ * @param gateways gateway addresses of the overlays that the container has been on
  */
 export function resolverScript(path: ResolverPath | undefined, gateways: Iterable<string>): string {
   const removal = `table ${TABLE}\ndelete table ${TABLE}\n`
@@ -70,7 +70,7 @@ export function resolverScript(path: ResolverPath | undefined, gateways: Iterabl
 `
 }
 
-/** An older engine still asks the name server first for a container that has left it, and would wait 4 s before it asks the next one. */
+/** Makes queries fail at once. After a container has left our networks, an older engine would still ask our name server and wait 4 s. */
 function refusal(servers: readonly string[]): string {
   return `table ${TABLE} {
   chain gone {

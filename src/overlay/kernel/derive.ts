@@ -129,7 +129,7 @@ function gatewayLinks(around: Surroundings): readonly KernelEntry[] {
   return entries
 }
 
-/** The kernel sends nothing from an address that the host lacks. With the unspecified address, the route to the peer chooses the source. */
+/** The kernel cannot send from an address that the host lacks. With the unspecified address, it takes the source from the route. */
 function tunnelSource({ address }: Self, { hasAddress }: Surroundings): string {
   if (hasAddress) return normal(address)
   return address.includes(':') ? '::' : '0.0.0.0'
@@ -332,7 +332,7 @@ function gatewayMtu(around: Surroundings, encrypted = false): number {
   return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
 }
 
-/** A narrow link refuses IPv6 entries, and `ip` drops the rest of its batch after a refused neighbour. */
+/** Drops IPv6 entries if the MTU is too small for IPv6. The kernel would refuse them, and `ip` would skip the rest of its batch. */
 function fitting(mtu: number, entries: readonly KernelEntry[]): readonly KernelEntry[] {
   return carriesIpv6(mtu) ? entries : entries.filter((entry) => !isIpv6(entry))
 }

@@ -18,7 +18,7 @@ export interface EngineChains {
 
 /** Other bridges with names like the engine's may be left over from an earlier installation. */
 const KNOWN_BRIDGES = [ENGINE_GATEWAY_BRIDGE, 'docker0']
-/** Rules are missing for a moment while the engine starts, and after a reload of firewalld, which tells the engine. */
+/** Rules are missing for a moment while the engine starts, and after a reload of firewalld, which makes the engine rewrite them. */
 const GRACE_MS = 10_000
 
 const LOST: DataPlaneProblem = {
@@ -50,7 +50,7 @@ export class EngineRules {
     this.#clock = clock
   }
 
-  /** Whether rules were missing at the last look, so that another one must follow soon. */
+  /** Whether rules were missing at the last check, so that another check must follow soon. */
   get isInDoubt(): boolean {
     return this.#missingSinceMs !== undefined
   }

@@ -225,8 +225,8 @@ export function linkLine(
 }
 
 /**
- * An index far above those that the kernel counts out. If both ends of a veth have the same index, the kernel reports their carrier up to
- * a second late, and a program that lists its links at its start finds none.
+ * Returns an interface index far above those that the kernel assigns. If both ends of a veth have the same index, the kernel reports their
+ * carrier up to a second late, and a program that lists its links at startup finds none.
  */
 function portIndex(device: string): number {
   return 2 ** 30 + (createHash('sha256').update(device).digest().readUInt32BE() >>> 2)

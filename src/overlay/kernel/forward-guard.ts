@@ -1,6 +1,6 @@
-// A host that did not forward packets must not become a router for other machines when the data plane enables forwarding. So a chain at
-// the end of FORWARD drops what no rule has accepted. A policy of DROP would not do: with the module br_netfilter, it also drops the
-// packets within each bridge, and engines before 27 write no rules that accept IPv6. The chain accepts nothing, so it opens no firewall.
+// Keeps a host that did not forward packets from becoming a router when the data plane enables forwarding. A chain at the end of FORWARD
+// (the guard) drops all that no rule has accepted. A DROP policy would not work: with br_netfilter it also drops packets within a bridge,
+// and engines before 27 write no rules that accept IPv6. The guard accepts nothing, so it opens no firewall.
 
 export const GUARD_CHAIN = 'SWARMCTL-FORWARD'
 export const GUARD_JUMP = `-j ${GUARD_CHAIN}`
@@ -8,23 +8,23 @@ export const GUARD_JUMP = `-j ${GUARD_CHAIN}`
 export interface HostBridge {
   readonly name: string
   readonly isEngines: boolean
-  /** Whether it has an address of the family that is guarded. */
+  /** Whether the bridge has an address of the guarded IP family. */
   readonly hasAddress: boolean
 }
 
 export interface GuardView {
   /** Output of `iptables -S FORWARD`. */
   readonly forward: string
-  /** The same for GUARD_CHAIN; `undefined`: the chain does not exist. */
+  /** Output of `iptables -S` for GUARD_CHAIN; `undefined`: the chain does not exist. */
   readonly guard: string | undefined
   readonly bridges: readonly HostBridge[]
-  /** Whether the engine leaves packets of this family to the chain's policy. */
+  /** True if the engine has no rules for this IP family, so that only the chain's policy applies to its packets. */
   readonly isUnfiltered: boolean
 }
 
 const DROP = '-j DROP'
 
-/** Returns the arguments for each call of `iptables`, in an order that never interrupts what may pass. */
+/** Returns the arguments for each call of `iptables`, ordered so that allowed traffic is never interrupted. */
 export function guardChanges(view: GuardView): readonly (readonly string[])[] {
   const [present, wanted] = [rulesOf(view.guard ?? '', GUARD_CHAIN), exceptions(view)]
   const forward = rulesOf(view.forward, 'FORWARD')
@@ -42,9 +42,9 @@ export function guardChanges(view: GuardView): readonly (readonly string[])[] {
 }
 
 function exceptions({ bridges, isUnfiltered }: GuardView): readonly string[] {
-  // The engine enables forwarding itself for a network with addresses of the family.
+  // These bridges may route, since the engine itself enables forwarding for a network with addresses of this IP family.
   const routed = bridges.filter(({ isEngines, hasAddress }) => isUnfiltered && isEngines && hasAddress)
-  // Containers on a new network must not have to wait for its own rule.
+  // A wildcard covers the engine's future bridges, so that containers on a new network need not wait for a rule.
   const isPrefixEngines = bridges.every(({ name, isEngines }) => isEngines || !name.startsWith('br-'))
   const within = [...bridges.map(({ name }) => name), ...(isUnfiltered && isPrefixEngines ? ['br-+'] : [])]
   return [

@@ -19,7 +19,7 @@ const ENGINE_BRIDGE = /^(br-[0-9a-f]{12}|docker0)$/
 
 const failedResult = (stderr: string) => ({ status: 1, stdout: '', stderr })
 
-/** In the last four bytes of the link's addresses, the link subnet chooses only the third. */
+/** Mask of the last four bytes of a link address without the third byte, the only one of them that the link subnet determines. */
 const FIXED_BITS = 0xffff00ffn
 
 interface RawLink {
@@ -35,7 +35,7 @@ function isOurs({ linkinfo, addr_info }: RawLink, address: string): boolean {
   return linkinfo?.info_kind === 'veth' && (addresses.length === 0 || addresses.some((one) => isAlike(one, address)))
 }
 
-/** Whether `other` is what the link's `address` would be with some other link subnet and IPv6 prefix. */
+/** Whether `other` equals the link's `address`, apart from the bits that the link subnet and the IPv6 prefix determine. */
 function isAlike(other: string, address: string): boolean {
   const [one, own] = [other, address].map((text) => parseAddress(text)?.value ?? 0n) as [bigint, bigint]
   return (one & FIXED_BITS) === (own & FIXED_BITS)
@@ -137,14 +137,14 @@ export class HostLink {
     succeed(added, "cannot give IPv6 to the link to the data plane's namespace")
   }
 
-  /** After the cluster has chosen another entry address. A busy UDP flow would keep the old address forever. */
+  /** Removes a previous entry address. Its conntrack entries are deleted too, or a busy UDP flow would keep the old address forever. */
   async #forgetEntry(address: string): Promise<void> {
     await this.#commands.host('ip', ['route', 'del', `${address}/32`, 'dev', this.#config.hostLink])
     await this.#commands.host('conntrack', ['-D', '--reply-src', address])
     await this.#commands.dataPlane('conntrack', ['-D', '--reply-dst', address])
   }
 
-  /** After the cluster has chosen another link subnet or IPv6 prefix. Published ports led to the next address, at the link's other end. */
+  /** Removes an address of a previous link subnet or IPv6 prefix, and the IPv6 flows of published ports to the link's other end. */
   async #forgetAddress(address: string, prefix: number): Promise<void> {
     await this.#commands.host('ip', ['addr', 'del', `${address}/${prefix}`, 'dev', this.#config.hostLink])
     const own = parseAddress(address)
@@ -196,7 +196,7 @@ export class HostLink {
     return listing?.status === 0 ? listing.stdout : undefined
   }
 
-  /** @param listing of the chain FORWARD */
+  /** @param listing output of `iptables -S FORWARD` */
   async #openIptables(
     family: IpFamily,
     listing: string | undefined,
@@ -225,7 +225,7 @@ export class HostLink {
     }
     const hasUserChain = forward.includes(` -j ${USER_CHAIN}\n`) || (await this.#list(family, USER_CHAIN)) !== undefined
     await run(forwardChanges(forward, this.#config.hostLink, hasUserChain))
-    // the guard's exceptions follow the host's bridges, which is no repair
+    // the RETURN rules of GUARD_CHAIN change whenever the host's bridges do, so they are not reported as repairs
     return done.filter((command) => !command.endsWith(' -j RETURN'))
   }
 
@@ -247,7 +247,7 @@ export class HostLink {
     return this.#engineBridges
   }
 
-  /** Undoes `ensure` and `openFirewalls`. The guard stays, because forwarding does. */
+  /** Undoes `ensure` and `openFirewalls`. GUARD_CHAIN stays, because forwarding stays enabled. */
   async remove(): Promise<void> {
     const { hostLink } = this.#config
     await this.#commands.host('ip', ['link', 'del', hostLink])

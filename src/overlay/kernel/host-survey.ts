@@ -1,5 +1,5 @@
-// What the data plane must know about the links and addresses of its host: they decide the tunnels' source address, where the
-// containers' gateway leads, and whether Tailscale filters the host's input.
+// The host's links and addresses. From them the data plane learns the tunnels' source address, where the containers' gateway leads, and
+// whether Tailscale filters the host's input.
 
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
@@ -18,7 +18,7 @@ export interface HostSurvey {
 export interface HostAddress {
   readonly device: string
   readonly address: string
-  /** false: other machines cannot rely on it, because it is valid on this host or link only, or for a short time. */
+  /** False if other machines cannot rely on the address, because it is temporary, or valid only on this host or link. */
   readonly isLasting: boolean
 }
 

@@ -88,7 +88,7 @@ export class KernelDataPlane {
   /** Result of `hostSigns` after the last audit. */
   #hostSigns: string | undefined
   #survey = hostSurvey('')
-  /** The node's address, once a link of the host has had it. */
+  /** The node's address, set once it has been seen on a link of the host. */
   #seenAddress = ''
   #suspicious = true
   #watching = false
@@ -149,7 +149,7 @@ export class KernelDataPlane {
     })
   }
 
-  /** Runs programs on the host from the waiting shells. */
+  /** Runs programs on the host through the shells that are kept running (see launcher.ts). */
   get hostCommand(): Command {
     return onHost(this.#commands)
   }
@@ -333,7 +333,7 @@ export class KernelDataPlane {
     this.#calmAudits++
     await this.#mutex.run(() => this.#rules.forgetDrained(this.#state, this.#locals))
     const repair = this.#repairParts(false)
-    // each part waits for its own turn, so that changes and starting containers can run between the parts
+    // each part takes the mutex separately, so that changes and starting containers can run between the parts
     for (const part of repair.parts) await this.#mutex.run(async () => (this.#closed ? undefined : part()))
     this.#auditedAtMs = this.#clock.nowMs()
     this.#hostSigns = this.#readHostSigns()
@@ -463,7 +463,7 @@ export class KernelDataPlane {
     this.#survey = hostSurvey(succeed(await this.#commands.host('ip', SURVEY_ARGS), "cannot read the host's addresses"))
     const { self } = this.#state
     if (self && deviceWith(this.#survey.addresses, self.address) !== undefined) this.#seenAddress = self.address
-    // An address that disappears stays the source: it may be that of a VPN, whose packets must not take another route.
+    // An address that disappears remains the tunnels' source: it may belong to a VPN, and the packets must not take another route.
     const hasAddress = !self || self.address === this.#seenAddress
     if (hasAddress === this.#desired.surroundings.hasAddress) return
     this.#log.info({ address: self?.address, hasAddress }, "the tunnels' source address changes")

@@ -1,6 +1,6 @@
-// Starts short programs through shells that wait in a network namespace. Node.js copies its page tables for each process
-// that it starts, which blocks its event loop, and `nsenter` is a second program to load. Together they take longer than
-// most calls of `ip` and `nft` themselves.
+// Runs short programs through shells that are kept running in a network namespace. A direct start takes longer than most calls of `ip` and
+// `nft` themselves: Node.js copies its page tables for each new process, which blocks the event loop, and `nsenter` is a second program to
+// load.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
@@ -23,9 +23,9 @@ export interface LauncherOptions {
   readonly clock: Clock
 }
 
-/** An audit runs about this many programs at once. A waiting shell needs about 100 KiB. */
+/** Limit of idle shells. An audit runs about this many programs at once, and an idle shell needs about 100 KiB. */
 const WAITING_MAX = 4
-/** Some shells read their commands byte by byte, so that a long input would take longer than a direct start. */
+/** Longer commands are started directly, which is faster for them: some shells read their input byte by byte. */
 const COMMAND_LENGTH_MAX = 16 * 1024
 /** Exit statuses of a shell for a program that it cannot execute or find. */
 const NOT_STARTED: ReadonlySet<number> = new Set([126, 127])
@@ -41,8 +41,8 @@ export class Launcher {
   }
 
   /**
-   * Runs a program. Its arguments and its input stay text: the shell interprets none of their characters.
-   * @returns undefined if the program has not run; the caller then starts it directly, which also shows the cause
+   * Runs a program. Its arguments and input are quoted, so the shell interprets none of their characters.
+   * @returns undefined if the program has not run; the caller then starts it directly, which also reports the cause
    */
   async run(argv: readonly string[], input?: string): Promise<CommandResult | undefined> {
     const words = argv.map(quoted).join(' ')
@@ -64,7 +64,7 @@ export class Launcher {
     for (const shell of this.#waiting.splice(0)) shell.close()
   }
 
-  /** Returns a shell in the namespace that has the path now: somebody may have deleted or replaced an earlier one. */
+  /** Returns a shell in the namespace that is now at `namespacePath`. Shells in a deleted or replaced namespace are closed. */
   #take(): Shell | undefined {
     const { namespacePath } = this.#options
     const namespace = namespacePath === '' ? 0 : statSync(namespacePath, { throwIfNoEntry: false })?.ino
@@ -74,7 +74,7 @@ export class Launcher {
   }
 }
 
-/** Runs one command at a time. It ends with its input, and so with this process. */
+/** Runs one command at a time. The shell exits when its stdin closes, so it never outlives this process. */
 class Shell {
   /** inode number of the network namespace */
   readonly namespace: number

@@ -35,7 +35,7 @@ export function overlayMtu(
   return Math.max(underlay - overhead, floor)
 }
 
-/** The kernel switches IPv6 off on a narrower link. 0 stands for an MTU that nobody has chosen. */
+/** The kernel disables IPv6 on a link with a smaller MTU. 0 means that no MTU is configured. */
 export function carriesIpv6(mtu: number): boolean {
   return mtu === 0 || mtu >= IPV6_MIN
 }

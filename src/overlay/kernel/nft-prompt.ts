@@ -1,5 +1,5 @@
-// Sends small changes of the rules to an `nft --interactive` that stays. A new `nft` spends most of its time on its start,
-// and on waiting for the kernel when it closes its socket.
+// Sends small rule changes to a long-running `nft --interactive`. A new `nft` process spends most of its time starting, and waiting for the
+// kernel when it closes its socket.
 
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
@@ -7,15 +7,15 @@ import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import type { CommandResult, LauncherOptions } from './launcher.ts'
 
-/** nft reads its input byte by byte, so that a longer script would take longer than a new start. */
+/** Longer scripts go to a new `nft` process, which is faster for them: the interactive nft reads its input byte by byte. */
 const SCRIPT_LENGTH_MAX = 8 * 1024
-/** nft keeps each line in its history, so it is replaced after this much input. */
+/** nft keeps each line in its history, so the process is replaced after this much input. */
 const INPUT_LENGTH_MAX = 256 * 1024
 /** A whole command, without comments and without characters that a line editor interprets. */
 const PLAIN_COMMAND = /^(?:add|delete|flush) [\w .,:;/@"{}[\]!=&|*-]+$/
 /**
- * nft does not confirm a change, so this invalid command follows each: nft quotes it in an error. An error also makes nft
- * drop its cache of the rules, which version 1.1.0 would otherwise use when it is stale.
+ * nft does not confirm a change. So this invalid command follows each change, and nft's error message about it marks the end. The error
+ * also makes nft drop its cached rules, which version 1.1.0 would otherwise use even when they are stale.
  */
 const END = 'end_of_change'
 const UNDERLINE = /^[ ^~]*$/
@@ -31,8 +31,8 @@ export class NftPrompt {
   }
 
   /**
-   * Runs a script as one transaction. The status is -1 if it is unknown whether the kernel has the change.
-   * @returns undefined if nothing has changed; the caller then runs `nft -f`, which also shows the cause of a refusal
+   * Runs a script as one transaction. The status is -1 if it is unknown whether the kernel applied the change.
+   * @returns undefined if nothing has changed; the caller then runs `nft -f`, which also reports why a script is refused
    */
   async run(script: string): Promise<CommandResult | undefined> {
     if (this.#closed || this.#busy || script.length > SCRIPT_LENGTH_MAX) return undefined
@@ -43,7 +43,7 @@ export class NftPrompt {
     try {
       const nft = await this.#ready()
       if (!nft) return undefined
-      // Each line is a transaction.
+      // nft runs each line as one transaction, so the commands are joined.
       const complaint = await nft.enter(commands.join('; '))
       if (complaint?.startsWith('Error: ')) return undefined
       return { status: complaint === '' ? 0 : -1, stdout: '', stderr: complaint ?? 'nft has ended' }
@@ -60,7 +60,7 @@ export class NftPrompt {
     if (!this.#busy) this.#process?.kill()
   }
 
-  /** Returns an nft in the namespace that has the path now: somebody may have deleted or replaced an earlier one. */
+  /** Returns an nft process in the namespace that is now at `namespacePath`. One in a deleted or replaced namespace is killed. */
   async #ready(): Promise<NftProcess | undefined> {
     const { namespacePath } = this.#options
     const namespace = statSync(namespacePath, { throwIfNoEntry: false })?.ino
@@ -68,7 +68,7 @@ export class NftPrompt {
     this.#process?.kill()
     this.#process = namespace === undefined ? undefined : NftProcess.start(namespacePath, namespace)
     if (!this.#process || (await this.#process.enter('')) !== undefined) return this.#process
-    // nft can be built without a prompt
+    // this nft may have been built without interactive mode, so stop using it
     this.#closed = true
     return undefined
   }
@@ -76,7 +76,7 @@ export class NftPrompt {
 
 type Child = ChildProcessByStdio<Writable, null, Readable>
 
-/** It ends with its input, and so with this process. */
+/** An `nft --interactive` process. It exits when its stdin closes, so it never outlives this process. */
 class NftProcess {
   /** inode number of the network namespace */
   readonly namespace: number
@@ -105,7 +105,7 @@ class NftProcess {
     return !this.#child.killed && this.#child.stderr.readable && this.#inputLength < INPUT_LENGTH_MAX
   }
 
-  /** Returns what nft says about the line; empty: it has succeeded; undefined: nft has ended. */
+  /** Enters a line and returns nft's error output; empty: success; undefined: nft has exited. */
   async enter(line: string): Promise<string | undefined> {
     this.#inputLength += line.length
     this.#child.stdin.write(`${line}\n${END}\n`)

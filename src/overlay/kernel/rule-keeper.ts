@@ -63,7 +63,7 @@ export class RuleKeeper {
    * generations of its ruleset. If it counts more than this process, another program has changed the rules.
    */
   #generations = 0
-  /** The host's links as the loaded rules know them. */
+  /** The state of the host's links for which the rules were last loaded. */
   #hostLinks = NO_HOST_LINKS
   /** Number of rules that each chain of the host's table should have. */
   readonly #hostRules: ReadonlyMap<string, number>

@@ -39,8 +39,8 @@ const INNER_BRIDGE: Settings = {
 }
 
 /**
- * By default, conntrack forgets a connection a minute after one side has stopped sending, although the other side may still answer.
- * kube-proxy uses the same hour.
+ * The timeout of half-closed connections. By default, conntrack forgets a connection a minute after one side has stopped sending, although
+ * the other side may still answer. kube-proxy also raises it to an hour.
  */
 const HALF_CLOSED = 'net.netfilter.nf_conntrack_tcp_timeout_close_wait'
 const HALF_CLOSED_SECONDS = '3600'
@@ -54,7 +54,7 @@ const INNER_CONNECTIONS: Settings = {
   'net.netfilter.nf_conntrack_tcp_be_liberal': '1',
   'net.netfilter.nf_conntrack_tcp_timeout_time_wait': '30',
   [HALF_CLOSED]: HALF_CLOSED_SECONDS,
-  // with this, ../rules/balanced-replies.ts takes the client's FIN for a packet of a lasting connection
+  // ../rules/balanced-replies.ts recognises long-lived connections by their timeout, and must still do so at the client's FIN
   'net.netfilter.nf_conntrack_tcp_timeout_fin_wait': HALF_CLOSED_SECONDS,
 }
 
@@ -112,7 +112,7 @@ export class KernelSettings {
     this.#seen = { host, dataPlane }
   }
 
-  /** A host may have IPv6 switched off for all links, and on again for one. */
+  /** An IPv6 address counts too, since a host may disable IPv6 for all links and then enable it for a single link. */
   get hostIpv6(): boolean {
     return this.#hasIpv6Address || this.#seen.host.get(IPV6_OFF) === '0'
   }
@@ -140,9 +140,9 @@ export class KernelSettings {
     ]
   }
 
-  /** Must be called only after the firewalls guard the families of `hostUnforwarded`. */
+  /** Must be called only after the forward guard (forward-guard.ts) is set up for the families in `hostUnforwarded`. */
   async host(): Promise<readonly string[]> {
-    // a time that the administrator has chosen stays
+    // a timeout that the administrator has changed is kept
     const isUntouched = this.#seen.host.get(HALF_CLOSED) === HALF_CLOSED_KERNEL_SECONDS
     const changed = await this.#set('host', {
       ...hostSettings(this.#config),

@@ -1,4 +1,4 @@
-// The desired state as this node follows it: the leader's records, in which each end point carries this node's own doubt about it.
+// The desired state that this node applies: the leader's records, plus this node's own `doubt` on end points that it should avoid.
 
 import type { DataPlaneKey, Doubt, OverlayEndpoint } from '../../api/data-plane.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
@@ -14,12 +14,12 @@ export class Bypass {
     this.#records = records
   }
 
-  /** A live view, like that of the records. */
+  /** A live view, not a copy. */
   get state(): DesiredState {
     return { ...this.#records(), endpoints: this.#endpoints }
   }
 
-  /** Call this after each change of the records. Returns `keys`, and those of the other end points that have changed with them. */
+  /** Call this after each change of the records. Returns `keys`, plus the keys of other end points whose doubt has changed. */
   follow(keys: readonly DataPlaneKey[]): readonly DataPlaneKey[] {
     const ids = keys.flatMap(({ kind, id }) => (kind === 'end-point' ? [id] : []))
     this.#update(ids)
@@ -27,7 +27,7 @@ export class Bypass {
     return mayConcernAll ? [...keys, ...this.avoid(this.#findings)] : keys
   }
 
-  /** Returns the keys of the end points that have changed. */
+  /** Applies new findings. Returns the keys of the end points whose doubt has changed. */
   avoid(findings: Findings): readonly DataPlaneKey[] {
     this.#findings = findings
     return this.#update(this.#records().endpoints.keys())

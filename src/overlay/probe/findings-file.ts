@@ -1,5 +1,5 @@
-// Keeps what the node avoids through a restart of swarmd-net, which would otherwise send traffic there until probes have failed again.
-// The file exists only while there are findings. Probes and notices correct whatever it says, so a damaged one is ignored.
+// Saves the paths and tasks that this node avoids, so that a restarted swarmd-net does not use them until its probes fail again. The file
+// exists only while there are findings. A damaged file is ignored, since probes and notices produce the findings again.
 
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { type Findings, NO_FINDINGS } from './path-watch.ts'

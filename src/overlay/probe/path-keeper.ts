@@ -1,4 +1,4 @@
-// Runs the watch of paths on a real node: its socket in the data plane's namespace, its file, and the state that follows its findings.
+// Connects PathWatch to a real node: opens its socket in the data plane's namespace, saves its findings and applies them to the state.
 
 import type { Socket } from 'node:dgram'
 import { join } from 'node:path'
@@ -21,10 +21,10 @@ import { type Channel, type Findings, PathWatch } from './path-watch.ts'
 
 export interface PathKeeperOptions {
   readonly stateDirectory: string
-  /** as the leader has sent them */
+  /** The desired state as the leader sent it, without this node's doubts. */
   readonly records: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
-  /** Called with the end points that `state` shows differently now. `report` may have changed too. */
+  /** Called with the keys of the end points that have changed in `state`. `report` may have changed too. */
   readonly onChange: (keys: readonly DataPlaneKey[]) => void
   readonly holder: HolderLink
   readonly clock: Clock
@@ -44,9 +44,9 @@ export class PathKeeper {
   readonly #openings = new Mutex()
   #config: DataPlaneConfig | undefined
   #socket: { readonly name: string; readonly udp: Socket } | undefined
-  /** The socket is opened when the first peer needs it, because that starts a process. */
+  /** Whether a peer needs the socket. It is not opened before that, because opening it starts a process. */
   #isWanted = false
-  /** of the peers on the gateway network, by their numbers */
+  /** The peers' addresses on the gateway network, by node number. */
   readonly #addresses = new Map<number, string | undefined>()
 
   constructor(options: PathKeeperOptions) {
@@ -65,7 +65,7 @@ export class PathKeeper {
     })
   }
 
-  /** The records with this node's doubts. */
+  /** The leader's records, with this node's doubts added to the end points. */
   get state(): DesiredState {
     return this.#bypass.state
   }
@@ -94,8 +94,8 @@ export class PathKeeper {
   }
 
   /**
-   * Follows the data plane's namespace, which may have been replaced. Never rejects.
-   * @param config `undefined`: it is removed, and the socket must not keep it alive
+   * Reopens the socket if the data plane's namespace was replaced. Never rejects.
+   * @param config `undefined`: the namespace is being removed, so the socket is closed and does not keep it alive
    */
   audit(config: DataPlaneConfig | undefined): Promise<void> {
     this.#config = config

@@ -12,21 +12,21 @@ export interface Echo {
 export interface Notice {
   readonly kind: 'notice'
   readonly nodeId: string
-  /** All tasks of the sender that are gone or have failed, although their records say that they serve. */
+  /** All of the sender's tasks that are gone or have failed, although their records still say `serving`. */
   readonly deadTaskIds: readonly string[]
   /** Numbers of nodes that have just stopped answering the sender. The receiver probes them itself. */
   readonly suspects: readonly number[]
-  /** The sender knows dead tasks of the receiver, and asks whether they still are. */
+  /** The sender has some of the receiver's tasks listed as dead, and asks for the current list. */
   readonly asks: boolean
 }
 
-/** The longest list in a notice. */
+/** Maximum length of a list in a notice. */
 export const LISTED_MAX = 1_000
 
 const PROBE = 1
 const NOTICE = 2
 const PROBE_BYTES = 4
-/** of IPv4 and UDP */
+/** Size of the IPv4 and UDP headers. */
 const HEADER_BYTES = 28
 
 export function encodeProbe({ nodeNumber, encrypted, bytes }: Omit<Echo, 'kind'>): Buffer {

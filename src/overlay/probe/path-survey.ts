@@ -1,4 +1,4 @@
-// What a node has to watch, by its records: the paths to its peers, and its own tasks. Pure.
+// Derives from the records what a node must watch: the paths to its peers, and its own tasks. Pure.
 
 import type { OverlayEndpoint, Peer } from '../../api/data-plane.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
@@ -6,16 +6,16 @@ import { gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { LISTED_MAX } from './path-messages.ts'
 
-/** A tunnel of the gateway network. Overlays share its UDP port and its way. */
+/** A gateway network tunnel to one peer. The overlays use the same UDP port and route, so its probes cover them too. */
 export interface Path {
   readonly peer: Peer
   readonly encrypted: boolean
   readonly mtu: number
-  /** what the tunnel adds to a packet */
+  /** Size of the headers that the tunnel adds to a packet. */
   readonly overheadBytes: number
 }
 
-/** The paths of each peer that answers probes. The encrypted one exists only while the peer has a container that needs it. */
+/** The paths to each peer that answers probes. A peer has an encrypted path only while one of its containers needs encryption. */
 export function pathsOf({ self, peers, networks, endpoints }: DesiredState): readonly (readonly Path[])[] {
   const gateway = gatewayNetwork(networks.values())
   if (!self || !gateway) return []
@@ -35,7 +35,7 @@ export function pathsOf({ self, peers, networks, endpoints }: DesiredState): rea
     .map((peer) => (encrypting.has(peer.number) ? [plain!, sealed!] : [plain!]).map((path) => ({ ...path, peer })))
 }
 
-/** The tasks of this node that serve by their records, but have no container on any network, or have failed as swarmd says. Sorted. */
+/** Sorted ids of this node's tasks whose records say `serving`, but which have no attached container or which swarmd reports as failed. */
 export function deadTasksOf({ self, endpoints }: DesiredState, locals: Iterable<LocalAttachment>): readonly string[] {
   const places = new Set([...locals].flatMap(placesOf))
   const [serving, alive] = [new Set<string>(), new Set<string>()]

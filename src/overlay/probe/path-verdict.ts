@@ -1,7 +1,7 @@
-// Evaluates the path to one peer by the last probes. Pure. It counts probes, not time, so a stall of this process condemns nobody.
+// Decides whether the path to a peer is broken. Pure. It counts probes, not time, so a stall of this process causes no false alarm.
 
 export interface PathVerdict {
-  /** For each of the last probes, oldest first: the largest packet that came back; 0: none; WHOLE: that of the tunnel's MTU. */
+  /** For each recent probe, oldest first: the size of the largest packet that came back; 0: none; WHOLE: the tunnel's full MTU. */
   readonly recent: readonly number[]
   readonly isBroken: boolean
 }
@@ -9,9 +9,9 @@ export interface PathVerdict {
 export const WHOLE = Number.POSITIVE_INFINITY
 export const WHOLE_PATH: PathVerdict = { recent: [], isBroken: false }
 
-/** So many probes in a row must fail. A path that loses a tenth of its packets does that once in ten million times. */
+/** A path is broken after this many failed probes in a row. With 10% packet loss, the chance of that is one in ten million. */
 const MISSES = 7
-/** A broken path must pass so many in a row. */
+/** A broken path works again after this many successful probes in a row. */
 const HITS = 3
 const SMALL_BYTES = 64
 
@@ -22,12 +22,12 @@ export function afterProbe({ recent, isBroken }: PathVerdict, returnedBytes: num
   return next.slice(-HITS).every((bytes) => bytes === WHOLE) ? WHOLE_PATH : { recent: next, isBroken }
 }
 
-/** The verdict on a path that has carried no larger packets lately. */
+/** The verdict for a broken path whose recent probes returned no packet larger than `bytes`. */
 export function brokenAt(bytes: number): PathVerdict {
   return { recent: Array.from({ length: MISSES }, () => bytes), isBroken: true }
 }
 
-/** The largest packet that a path has carried while the tunnel's MTU did not pass; 0: none. */
+/** Size of the largest packet that came back in the recent probes whose full-sized packet was lost; 0: none. */
 export function carriedBytes({ recent }: PathVerdict): number {
   return Math.max(0, ...recent.filter((bytes) => bytes !== WHOLE))
 }
@@ -37,7 +37,7 @@ export function isInDoubt({ recent, isBroken }: PathVerdict): boolean {
   return isBroken ? recent.at(-1) === WHOLE : recent.length > 0
 }
 
-/** The sizes of the packets of the next probe. On a narrow path, each probe finds one more binary digit of the size that passes. */
+/** The packet sizes for the next probe. If only smaller packets pass, each probe finds one more bit of the largest size that does. */
 export function probeSizes(verdict: PathVerdict, mtu: number): readonly number[] {
   if (verdict.recent.length === 0) return [mtu]
   const carried = carriedBytes(verdict)

@@ -1,5 +1,5 @@
-// Finds the paths and tasks that this node's traffic should avoid, without a manager. It probes a few peers in each round, and tells
-// its peers which of its own tasks are dead. What it sends in a second is bounded, whatever the size of the cluster.
+// Finds the paths and tasks that this node's traffic should avoid, without help from a manager. It probes a few peers in each round, and
+// tells its peers which of its own tasks are dead. Its packet rate has a limit that does not depend on the cluster's size.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { BrokenPath, Peer } from '../../api/data-plane.ts'
@@ -21,7 +21,7 @@ import {
 
 export interface Findings {
   readonly paths: readonly FoundPath[]
-  /** also those of this node */
+  /** Includes this node's own dead tasks. */
   readonly deadTasks: readonly { readonly nodeId: string; readonly taskIds: readonly string[] }[]
 }
 
@@ -30,7 +30,7 @@ export interface FoundPath {
   readonly encrypted: boolean
   /** the largest packet that passes inside the tunnel; 0: none */
   readonly carriedBytes: number
-  /** `BrokenPath.mtu`, once the fault has lasted */
+  /** The value for `BrokenPath.mtu`; set once the fault has been stable for REPORT_AFTER_MS. */
   readonly reportedMtu?: number | undefined
 }
 
@@ -39,7 +39,7 @@ export type Channel = 'probe' | 'encrypted-probe' | 'notice'
 export interface PathWatchOptions {
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
-  /** false: nothing can be sent now, so nothing is evaluated. Asked only while there are peers. */
+  /** While this returns false, no probes are sent, so none can fail. Called only if there are peers. */
   readonly canSend: () => boolean
   readonly send: (peer: Peer, channel: Channel, datagram: Buffer) => void
   readonly onFindings: (findings: Findings) => void
@@ -49,22 +49,22 @@ export interface PathWatchOptions {
 
 export const NO_FINDINGS: Findings = { paths: [], deadTasks: [] }
 
-/** The period of the process's other timers, so that a round adds no wake-up. */
+/** Equals the period of this process's other timers, so that a round causes no extra wake-up. */
 const ROUND_MS = 2_000
-/** The time between two steps while anything is in doubt. An answer that takes longer counts for the next probe. */
+/** Time between two steps while probes or notices are pending. An answer that takes longer counts for the next probe. */
 const STEP_MS = 500
 const PEERS_PER_ROUND = 10
-/** The most paths in doubt that a step probes, and the most peers to which it sends news. */
+/** Limit for one step: of the doubtful paths that are probed, and of the peers that get a notice. */
 const PER_STEP = 32
-/** After these numbers of failed probes, others are told. They would need many rounds to get to the peer in a large cluster. */
+/** After these numbers of failed probes, other nodes are told. In a large cluster, their own probes would reach the peer much later. */
 const SUSPECT_AFTER: ReadonlySet<number> = new Set([2, 3, 4])
-/** Longer than the leader needs to find that a node is down, after which its paths are no news. */
+/** Longer than the leader needs to notice that a node is down, so that the paths to such a node are not reported. */
 const REPORT_AFTER_MS = 15_000
 
 interface Watched {
   path: Path
   verdict: PathVerdict
-  /** since when `carriedBytes` is the same */
+  /** When `carriedBytes` last changed. */
   steadySinceMs: number
   reportedMtu: number | undefined
 }
@@ -76,14 +76,14 @@ export class PathWatch {
   #peers: readonly (readonly Watched[])[] = []
   #probeTurn: number
   #noticeTurn: number
-  /** Probes that wait for their full-sized answer, with the largest packet that has come back. */
+  /** Paths whose full-sized probe has not come back yet, each with the size of the largest packet that has. */
   readonly #open = new Map<Watched, number>()
-  /** These two are queues. */
+  /** This set and `#broken` are used as queues, in insertion order. */
   readonly #inDoubt = new Set<Watched>()
   readonly #broken = new Set<Watched>()
   readonly #deadOfPeers = new Map<string, readonly string[]>()
   #ownDead: readonly string[] = []
-  /** how many notices must still tell of a change in `#ownDead` */
+  /** Number of notices that must still be sent about the last change of `#ownDead`. */
   #untold = 0
   #findings = NO_FINDINGS
   #isOutdated = true
@@ -107,7 +107,7 @@ export class PathWatch {
     )
   }
 
-  /** @param earlier what the last process has found: it holds until probes and notices say otherwise */
+  /** @param earlier the findings of the previous process; they apply until probes and notices correct them */
   start(earlier: Findings): void {
     const { state, clock } = this.#options
     for (const { nodeId, taskIds } of earlier.deadTasks) this.#deadOfPeers.set(nodeId, taskIds)
@@ -167,7 +167,7 @@ export class PathWatch {
     this.#publish()
   }
 
-  /** Returns the numbers of the peers of which others should hear. */
+  /** Returns the numbers of the peers that other nodes should probe too. */
   #evaluateUnanswered(): readonly number[] {
     const suspects = new Set<number>()
     for (const [watched, bytes] of [...this.#open]) {
@@ -197,7 +197,7 @@ export class PathWatch {
   }
 
   #probe(isRound: boolean): void {
-    // One fault may be the first sign of many.
+    // While any path is in doubt, more peers are probed at each step: other paths may have failed too.
     const count = isRound || this.#inDoubt.size > 0 ? PEERS_PER_ROUND : 0
     const inTurn = this.#peersFrom(this.#probeTurn, count)
     this.#probeTurn += inTurn.length
@@ -211,7 +211,7 @@ export class PathWatch {
       for (const bytes of probeSizes(watched.verdict, mtu))
         this.#options.send(peer, channel, encodeProbe({ nodeNumber: peer.number, encrypted, bytes }))
     }
-    // These notices make up for lost ones, and for restarts of either side.
+    // Notices are repeated here, since earlier ones may have been lost, or either side may have restarted.
     for (const peer of inTurn.map(peerOf)) {
       const asks = this.#deadOfPeers.has(peer.nodeId)
       if (asks || this.#ownDead.length > 0) this.#tell(peer, { asks })

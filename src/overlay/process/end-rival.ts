@@ -1,5 +1,5 @@
-// Ends a swarmd-net that was started beside systemd's, by hand or by an older swarmd. systemd has replaced its sockets, so nobody can
-// reach it, and its lock would keep the unit from starting until the next boot.
+// Stops a swarmd-net that runs outside systemd's unit, started by hand or by an older swarmd. Nobody can reach it, since systemd has
+// replaced its sockets, and its lock would keep the unit from starting until the next boot.
 
 import { poll } from '../../lib/async/poll.ts'
 import type { Log } from '../../lib/log.ts'

@@ -246,7 +246,7 @@ export function childChannel(child: ChildProcess): Channel {
     },
     onMessage: (listener) => void child.on('message', (message, handle) => listener(message as FromServer, handle)),
     onClose: (listener) => {
-      // Usually all three events below come. If there were no descriptors for the process, only `close` comes.
+      // Usually all three events below fire. If the process could not start for lack of file descriptors, only `close` fires.
       let closed = false
       const close = (): void => {
         if (!closed) listener()

@@ -36,7 +36,7 @@ export interface DataPlaneConfig {
   /** Subnets of the veth, in CIDR notation. */
   readonly linkSubnet: string
   readonly linkSubnetV6: string
-  /** As in NodeRanges. */
+  /** This field and the next are copied from NodeRanges. */
   readonly ipv6Prefix: string
   readonly backendSubnet: string
   /**
@@ -55,21 +55,21 @@ export const LINK_PREFIX = 30
 export const LINK_PREFIX_V6 = 126
 export const DATA_PLANE_TABLE = 'swarmctl'
 /**
- * Address of the containers' name server, which exists only in the data plane's namespace. It cannot move, because the engine keeps it in
- * the settings of containers. It lies in /30 number DNS_SLOT of the default link subnet, which no veth gets.
+ * Address of the containers' name server, which exists only in the data plane's namespace. It cannot change, because the engine keeps it in
+ * the settings of containers. It lies in the default link subnet, in the /30 with the index DNS_SLOT, which no veth gets.
  */
 export const DNS_ADDRESS = '169.254.77.53'
 const DNS_SLOT = 13
 const INSTANCE_MAX = 62
 
-/** The engine's network, and its bridge, that is the containers' gateway in Docker's Swarm. */
+/** Name of the engine's network, and of its bridge, that Docker Swarm uses as the containers' gateway. */
 export const ENGINE_GATEWAY_BRIDGE = 'docker_gwbridge'
 /** Matches the names of Tailscale's links. */
 export const TAILSCALE_LINK = /^tailscale\d+$/
 
 /** Bridge of the gateway network, to which containers' default routes lead. */
 export const GATEWAY_BRIDGE = 'brg'
-/** Containers remember the MAC, and must reach the bridge even after the gateway network was replaced or the ranges have moved. */
+/** Fixed, since containers cache this MAC and must still reach the bridge after the gateway network or the address ranges change. */
 export const GATEWAY_BRIDGE_MAC = '02:42:64:60:00:01'
 /** VXLAN device of the gateway network, through which packets are routed to other nodes. */
 export const GATEWAY_TUNNEL = 'vxg'
@@ -90,7 +90,7 @@ export interface DataPlaneConfigOptions {
   readonly instance?: number
   readonly dataPathPort: number
   readonly ranges?: NodeRanges | undefined
-  /** Overrides the egress subnet of `ranges`, while the engine has an egress network with an earlier one. */
+  /** Overrides the egress subnet of `ranges` while the engine's egress network still has a previous subnet. */
   readonly egressSubnet?: string | undefined
   /** Overrides the namespace's name. Needed in a lab, where several hosts share /run/netns. */
   readonly namespace?: string

@@ -72,7 +72,7 @@ export interface LocalAttachment {
   readonly ports?: readonly HostModePort[]
   /** Name servers for names outside the cluster (DNS_DRIVER_OPTION); absent: the name servers of the host. */
   readonly nameServers?: readonly string[]
-  /** Set if the container is a task that is on networks of the engine too. `gateway`: one of them has its default route. */
+  /** Set for a task that is also on networks of the engine. `gateway`: one of those networks has the task's default route. */
   readonly others?: OtherNetworks
 }
 

@@ -38,15 +38,15 @@ export function upstreamsOf(option: unknown): readonly string[] {
   return typeof option === 'string' ? option.split(',').filter((server) => server !== '') : []
 }
 
-/** Marks servers for the end of HostConfig.Dns that the user has not given: the cluster's name server follows them. */
+/** Encodes fallback servers, which the user did not set, for the end of HostConfig.Dns. DNS_ADDRESS is appended as a marker. */
 export function asSpares(servers: readonly string[]): readonly string[] {
   return servers.length > 0 ? [...servers, DNS_ADDRESS] : []
 }
 
-/** Label of a plain container whose HostConfig.Dns begins with the gateway of an overlay, which it may leave: that address. */
+/** Label of a plain container whose first name server is an overlay's gateway. Holds that address, since it may leave the overlay. */
 export const NAME_SERVER_LABEL = 'io.swarmctl.name-server'
 
-/** The servers in HostConfig.Dns that the user has given. The result of `asSpares` always follows a single server of the cluster. */
+/** The servers in HostConfig.Dns that the user has set. A list that ends with the marker of `asSpares` contains none of them. */
 export function usersServers<T>(servers: readonly T[], labels: Readonly<Record<string, unknown>>): readonly T[] {
   if (servers.length > 2 && servers.at(-1) === DNS_ADDRESS) return []
   return servers[0] === DNS_ADDRESS || servers[0] === labels[NAME_SERVER_LABEL] ? servers.slice(1) : servers
@@ -100,7 +100,7 @@ export function siblingsOf(option: unknown): number {
   return typeof option === 'string' && /^\d{1,2}$/.test(option) ? Number(option) : 1
 }
 
-/** What an end point's options say about its attachment. */
+/** Parses an end point's driver options into fields of its LocalAttachment. */
 export function optionsOfLocal(
   options: Readonly<Record<string, unknown>>,
 ): Pick<LocalAttachment, 'nameServers' | 'ports' | 'others'> {

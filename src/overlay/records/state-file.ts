@@ -16,7 +16,7 @@ const REWRITE_MIN_BYTES = 1024 * 1024
 
 interface Header {
   readonly format: number
-  /** how many lines the state of the last rewrite has; older versions do not say it */
+  /** Number of lines that the last rewrite wrote after this header; absent in files of older versions. */
   readonly lines?: number
 }
 
@@ -35,8 +35,8 @@ export class StateFile {
   }
 
   /**
-   * Reads the saved state, up to the first damaged line. A part of a rewritten state is no state that has ever been true, so it counts as
-   * none, like a file of another format: swarmd sends the whole state after each start.
+   * Reads the saved state, up to the first damaged line. If lines of the last rewrite are missing, the rest is not a valid state, so the
+   * result is empty, as for a file of another format. swarmd sends the whole state after each start.
    */
   async load(): Promise<DesiredStore> {
     const store = new DesiredStore()

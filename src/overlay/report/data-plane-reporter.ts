@@ -9,7 +9,7 @@ import { ReportBoard } from './report-board.ts'
 
 export interface DataPlaneReporterOptions {
   readonly self: () => Self | undefined
-  /** A faster way to run programs, if there is one now. */
+  /** Returns a faster way to run programs than starting them directly, if one is available. */
   readonly command?: () => Command | undefined
   /** Fields of the report that other parts of the data plane provide. */
   readonly parts: () => Pick<

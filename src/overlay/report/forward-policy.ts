@@ -1,5 +1,5 @@
-// Finds a chain of the host's own nftables that drops the data plane's forwarded packets. An `accept` in another table cannot overrule it,
-// and the tables of the machine's owner are not ours to change. Tunnels do not pass this hook, so probes between nodes cannot see it.
+// Finds chains in the host's own nftables that drop the data plane's forwarded packets. An `accept` in another table cannot override them,
+// and we must not change the administrator's tables. Probes between nodes miss this fault, since tunnels skip the forward hook.
 
 import { type DataPlaneProblem, FORWARD_DROPPED } from '../../api/data-plane.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
@@ -33,7 +33,7 @@ interface NftEntry {
   readonly rule?: { readonly chain: string; readonly expr: readonly Statement[] }
 }
 
-/** The first packet of a TCP connection over IPv4. Its ports are unknown, and so is an address that is undefined. */
+/** The first packet of a TCP connection over IPv4. Its ports are unknown; an `undefined` address is unknown too. */
 interface Packet {
   readonly from: string
   readonly to: string
@@ -43,9 +43,9 @@ interface Packet {
 
 interface Host {
   readonly hostLink: string
-  /** the data plane's address, as the host sees it in both directions */
+  /** The data plane's address as the host sees it, for both incoming and outgoing connections. */
   readonly entryAddress: string
-  /** the node's, which tells one of the host's links to the outside */
+  /** The node's address. The link that has it counts as one of the host's external links. */
   readonly address: string
 }
 
@@ -69,8 +69,8 @@ export async function forwardProblems(command: Command, host: Host): Promise<rea
 }
 
 /**
- * What the chain drops for certain. A chain that accepts some such connections does what its owner wants, unless its rules are meant for
- * others, such as the subnet of a VPN: they never name the data plane, and let not even the node's neighbours in or out.
+ * Describes the traffic that the chain certainly drops. If the chain accepts some of that traffic, this is taken as intended. Exception:
+ * rules that never name the data plane and block even the node's neighbours both ways are meant for others, such as a VPN.
  */
 function forwardLosses(
   table: readonly NftEntry[],
@@ -97,14 +97,14 @@ function forwardLosses(
   return ofNeighbours.length === 2 && !namesDataPlane ? ofNeighbours : losses(undefined)
 }
 
-/** swarmd-net opens the chains of iptables and firewalld by itself. */
+/** Whether this is a forward chain of the administrator. swarmd-net itself adds its rules to those of iptables and firewalld. */
 function isOwners({ family, table, name, hook }: Chain): boolean {
   const isOfIptables = family === 'ip' && name === 'FORWARD' && ['filter', 'mangle', 'security'].includes(table)
   const isKnown = isOfIptables || table === 'firewalld' || /^swarmctl\d*$/.test(table)
   return hook === 'forward' && (family === 'inet' || family === 'ip') && !isKnown
 }
 
-/** The best outcome that the packet can have. The kernel refuses loops of chains. */
+/** The best outcome that the packet can have in this chain. The recursion ends, since the kernel refuses loops between chains. */
 function outcomeIn(table: readonly NftEntry[], chain: string, packet: Packet): Outcome {
   let mayReturn = false
   for (const statements of table.flatMap(({ rule }) => (rule?.chain === chain ? withoutMap(rule.expr) : []))) {
@@ -135,7 +135,7 @@ function withoutMap(statements: readonly Statement[]): readonly (readonly Statem
   return data.set.map(([right, verdict]) => [...statements.slice(0, -1), { match: { op: '==', left, right } }, verdict])
 }
 
-/** `undefined`: it depends on what is not known of the packet. */
+/** `undefined`: the result depends on something that is unknown about the packet. */
 function matchOf(statement: Statement, packet: Packet): boolean | undefined {
   if (!statement.match) return 'limit' in statement || 'quota' in statement ? undefined : true
   const { op, left, right } = statement.match
@@ -181,7 +181,7 @@ async function outerLinks(command: Command, address: string): Promise<readonly s
   return [own, ...(routes ?? []).map(({ dev }) => dev)].filter((link) => link !== undefined)
 }
 
-/** Older versions of `nft` print broken JSON for some rules. */
+/** `undefined` if the output is not JSON: older versions of `nft` print broken JSON for some rules. */
 async function jsonOf<T>(command: Command, argv: readonly string[]): Promise<T | undefined> {
   try {
     return JSON.parse((await command(argv)).stdout) as T

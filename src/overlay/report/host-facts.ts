@@ -40,7 +40,7 @@ const TAILNET = '100.64.0.0/10'
 const IPV6_ADDRESSES = '/proc/net/if_inet6'
 const GLOBAL_SCOPE = '00'
 
-/** `undefined`: the kernel has IPv6, but the machine has no address. */
+/** `undefined`: the kernel has IPv6, but the machine has no global IPv6 address. */
 export function hostIpv6(): Ipv6Support | undefined {
   try {
     const lines = readFileSync(IPV6_ADDRESSES, 'utf8').trim().split('\n')

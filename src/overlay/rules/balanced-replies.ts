@@ -29,7 +29,7 @@ const PASSING_MARK = 0x40000
 const LASTING = '5d'
 /** In conntrack, only established connections have a longer timeout than this. The rules recognise them by it. */
 const LASTS_LONGER_THAN = '10m'
-/** The same for TCP, where conntrack lowers the timeout to 5 minutes from a packet with data or FIN until its acknowledgement. */
+/** Like LASTS_LONGER_THAN, but for TCP: conntrack lowers the timeout to 5 minutes while data or a FIN is unacknowledged. */
 const TCP_LASTS_LONGER_THAN = '4m'
 /**
  * How long other connections stay in the set of noted connections after the client's last packet. This must exceed the 2 minutes for which
@@ -142,7 +142,7 @@ const OVER: ReadonlySet<string> = new Set(['TIME_WAIT', 'CLOSE', 'LAST_ACK'])
  * An nft script that notes connections which conntrack knows but the table lacks, because they are older than the table or another program
  * deleted them from it. Without the script, these connections would break at the task's next packet.
  * @param listing output of `conntrack -L`
- * @param virtualIps of all services on overlays
+ * @param virtualIps the virtual addresses of all services on overlays
  */
 export function noteKnown(listing: string, virtualIps: ReadonlySet<string>): string {
   const elements = { 4: new Set<string>(), 6: new Set<string>() }

@@ -1,5 +1,5 @@
-// The fragments that are in the kernel. Several can have the same chain or element: a container that stops on a removed network has the
-// address of one on a new network, for example. The kernel has such a thing once, and must keep it until its last fragment goes.
+// The fragments (see fragment.ts) that are loaded in the kernel. Several can contain the same chain or element, for example when a new
+// container gets the address of one that is still stopping. The kernel has it only once, and must keep it while any fragment has it.
 
 import { EMPTY_FRAGMENT, type Fragment } from './fragment.ts'
 import { isMemberElement } from './members.ts'
@@ -14,7 +14,7 @@ export interface Replacement {
 
 export class FragmentMap {
   readonly #byId = new Map<FragmentId, Fragment>()
-  /** by the key of a chain or element: the fragments that have it */
+  /** The fragments that contain a chain or element, by its key. */
   readonly #owners = new Map<string, readonly FragmentId[]>()
 
   get(id: FragmentId): Fragment {
@@ -59,7 +59,7 @@ export class FragmentMap {
   }
 }
 
-/** Leaves out the members of chains: there are many, and each has a number of its own. */
+/** Leaves out the elements of the member maps (members.ts): there are many, and their unique numbers are never shared. */
 function keysOf({ chains, bridgeChains, elements }: Fragment): readonly string[] {
   return [
     ...chains.keys(),

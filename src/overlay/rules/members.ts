@@ -63,7 +63,7 @@ export function isMemberElement({ set }: SetElement): boolean {
 
 /**
  * The rules that choose an end point for a connection.
- * @param port of a published port: its protocol, and the port at the end point
+ * @param port for a published port: its protocol, and the target port at the end point
  * @param affinitySeed seed of the hash that chooses by the client's address; `undefined`: end points take turns
  */
 export function balancedRules(
@@ -78,7 +78,7 @@ export function balancedRules(
   if (count === 1) return translate(`${addresses[0]}`)
   const chosen =
     affinitySeed === undefined ? `numgen inc mod ${count}` : `jhash ${ip} saddr mod ${count} seed ${affinitySeed}`
-  // A packet that is inside the rules at a change runs the old rule on the new map, and finds no end point. If it went on untranslated, its
-  // connection would be refused or hang. After a drop, the client sends it again.
+  // A packet that passes the rules during a change can meet the old rule with the new map, and find no end point. Untranslated, its
+  // connection would be refused or hang. So it is dropped, and the client sends it again.
   return `${translate(`${chosen} offset ${first} map @${mapName(family, shard)}`)}\n    drop`
 }

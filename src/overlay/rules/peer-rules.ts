@@ -62,7 +62,7 @@ export function peersFragment(view: PeersView): Fragment {
   for (const port of sealed) elements.push({ table: 'host', set: 'tunnels_sealed', key: String(port), value: '' })
   for (const port of [...tunnels, ...sealed]) {
     elements.push({ table: 'host', set: 'control', key: `udp . ${port}`, value: '' })
-    // Another node may know this one first. It then accepts tunnel packets from the host's address, which containers share.
+    // Another node may learn of this one first. It then accepts tunnel packets from this host's address, which containers also use.
     if (isSparse) elements.push({ table: 'host', set: 'control_anywhere', key: String(port), value: '' })
   }
   for (const port of control) {

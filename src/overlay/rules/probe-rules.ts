@@ -1,5 +1,5 @@
-// The rules by which a data plane's kernel sends the probes of its peers back. No process takes part, so a node answers exactly as long as
-// it carries traffic: also while it is busy, and while swarmd-net restarts.
+// The rules with which the kernel echoes the probes of other nodes. No process takes part, so a node answers exactly as long as it can
+// carry traffic, even while it is busy or swarmd-net restarts.
 
 import { GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED } from '../records/data-plane-config.ts'
 
@@ -9,13 +9,13 @@ export const PATH_PORTS = { 'encrypted-probe': 6, probe: 7, notice: 8 } as const
 /** Name of the map from a peer's address on the gateway network to the mark that routes a packet to it over WireGuard. */
 export const PROBE_MARKS = 'probe_marks'
 
-/** The source of a returned probe, since a kernel forwards no packet from an address of its own. It lies in the name server's /30. */
+/** Source address of echoed probes, since the kernel forwards no packet that has a local source. It lies in the name server's /30. */
 const ECHO_ADDRESS = '169.254.77.54'
 
 const { 'encrypted-probe': ENCRYPTED, probe: PLAIN, notice: OWN } = PATH_PORTS
 const TUNNELS = `{ "${GATEWAY_TUNNEL}", "${GATEWAY_TUNNEL_ENCRYPTED}" }`
 
-/** For the start of the chain `raw`: a packet that has got a conntrack zone cannot be left untracked. */
+/** Must come first in the chain `raw`: once a packet has a conntrack zone, it can no longer be excluded from tracking. */
 export const RECEIVE_PROBES = `udp sport ${OWN} iifname ${TUNNELS} ip daddr @gateways4 jump probes`
 /** For the chains `forward` and `input`. */
 export const ACCEPT_PROBES = `ct state untracked udp dport ${OWN} iifname ${TUNNELS} accept`

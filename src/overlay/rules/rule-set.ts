@@ -99,7 +99,7 @@ export class RuleSet {
     }
     const fragments = this.#fragments.values()
     const added = yield* additions(config, fragments)
-    // Connections to a container's gateway are translated too, and must stay.
+    // Connections to a container's gateway are translated too, to the host's addresses. They must not be deleted.
     const host = [config.hostLinkAddress, config.hostLinkAddressV6]
     return {
       host: `${hostTable(config)}${added.host}`,
@@ -117,7 +117,7 @@ export class RuleSet {
 
   /**
    * Returns the scripts for changed records. If `state.self` has changed, call `full` instead.
-   * @param keys of the records that were set or removed
+   * @param keys keys of the records that were set or removed
    */
   change(state: DesiredState, keys: readonly DataPlaneKey[]): RuleChange {
     const ids = new Set<FragmentId>()

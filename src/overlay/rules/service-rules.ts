@@ -81,7 +81,7 @@ export function serviceFragment(view: ServiceView): Fragment {
   return { ...EMPTY_FRAGMENT, chains, elements, members }
 }
 
-/** A rule has one target port. While an update changes it, the larger group of tasks gets the connections, and the new one in a tie. */
+/** A rule has one target port. During an update of the port, the larger group of tasks gets the connections; the new port wins a tie. */
 function withOneTarget(
   endpoints: readonly OverlayEndpoint[],
   port: PublishedPort,

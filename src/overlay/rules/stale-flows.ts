@@ -80,7 +80,7 @@ export function flowDeletions(
 
 function portDeletions(namespace: FlowNamespace, flows: readonly Flow[]): readonly FlowCall[] {
   const byPort = distinctCalls(namespace, flows, ({ to, port }) => [
-    // containers have flows to the same port of other machines
+    // also match the destination, since containers may have flows to the same port on other machines
     ...(namespace === 'dataPlane' ? ['--orig-dst', to] : []),
     '--orig-port-dst',
     String(port),

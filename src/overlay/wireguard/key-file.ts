@@ -11,7 +11,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { OwnKey } from './plan.ts'
 
 const KEY_BYTES = 32
-/** what precedes the bytes of an X25519 private key (RFC 8410) */
+/** The PKCS #8 header that precedes the bytes of an X25519 private key (RFC 8410). */
 const PKCS8_START = Buffer.from('302e020100300506032b656e04220420', 'hex')
 
 export function makeKey(generation: number): OwnKey {
@@ -20,7 +20,7 @@ export function makeKey(generation: number): OwnKey {
   return { generation, publicKey: base64(x), privateKey: base64(d) }
 }
 
-/** Returns the keys, newest first; empty: there is none. A damaged file is set aside, since other nodes follow a new key. */
+/** Returns the keys, newest first; empty: there are none. A damaged file is moved aside: other nodes will accept a new key. */
 export async function readKeys(path: string, clock: Clock, log: Log): Promise<readonly OwnKey[]> {
   try {
     const content: unknown = JSON.parse(await readFile(path, 'utf8'))

@@ -1,4 +1,4 @@
-// What a witness sees of the real machine: the engine's socket, the containers' processes, and systemd.
+// Observes the real machine for the witness: the engine's socket, the containers' processes, and systemd.
 
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
@@ -25,9 +25,9 @@ const QUIET_EVENTS = `/events?filters=${encodeURIComponent('{"type":["daemon"]}'
 export class LocalMachine implements WatchedMachine {
   readonly hasLiveRestore: boolean
   readonly #options: LocalMachineOptions
-  /** Processes of another machine or pid namespace are invisible, so their end is never seen. */
+  /** Empty if the containers' processes are on another machine or in another pid namespace, where their exit cannot be seen. */
   readonly #visible: readonly WatchedContainer[]
-  /** A stream that ends with the engine. Under systemd nothing else shows that, because systemd keeps the engine's socket open. */
+  /** An event stream, which closes when the engine stops. Nothing else shows a stop if systemd keeps the engine's socket open. */
   #events: ClientRequest | undefined
   #hasEnded = false
 
@@ -92,14 +92,14 @@ export class LocalMachine implements WatchedMachine {
     request.on('error', () => {})
     request.on('close', () => {
       this.#events = undefined
-      // A proxy before a remote engine may close a quiet stream.
+      // Only a local socket counts: a proxy in front of a remote engine may close an idle stream.
       this.#hasEnded = isOpen && 'socketPath' in this.#options.engine
     })
     return request
   }
 }
 
-/** The cgroup shows that the process id has not been given to another program. */
+/** Checks the cgroup, since the process id may have been reused by another program. */
 function runs({ pid, containerId }: WatchedContainer): boolean {
   try {
     return readFileSync(`/proc/${pid}/cgroup`, 'utf8').includes(containerId)

@@ -17,7 +17,7 @@ import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 
 export interface WitnessLinkOptions {
   readonly managers: readonly ManagerAddress[]
-  /** `silenceMs`: within this time the leader needs the next one. undefined: there is nothing more to say. */
+  /** Returns the current report; `undefined`: reporting is over. The leader needs the next report within `silenceMs`. */
   readonly testimony: () => { readonly testimony: WitnessReport; readonly silenceMs: number } | undefined
   readonly dialer: Dialer
   readonly clock: Clock
@@ -34,12 +34,12 @@ export class WitnessLink {
   readonly #options: WitnessLinkOptions
   #beat: (() => void) | undefined
   #sequence = 0
-  /** the first message that has the current report */
+  /** Sequence number of the first message that contains the current report. */
   #newsSequence = 1
   #heard = new AbortController()
   #leader: ManagerAddress | undefined
   #failures = 0
-  /** The leader has an older version, or this node was removed. */
+  /** Set if the leader has refused the witness, because the leader's version is too old or this node was removed. */
   #isRefused = false
 
   constructor(options: WitnessLinkOptions) {
@@ -71,14 +71,14 @@ export class WitnessLink {
     this.#beat?.()
   }
 
-  /** Whether a leader has the current report within this time. */
+  /** Waits up to `withinMs` for a leader to acknowledge the current report, and returns whether it has. */
   async isHeard(withinMs: number): Promise<boolean> {
     const { signal } = this.#heard
     if (this.#options.managers.length > 0 && !this.#isRefused) await sleep(this.#options.clock, withinMs, signal)
     return signal.aborted
   }
 
-  /** @param via the follower that has named this leader; it passes the connection on if this node cannot reach the leader */
+  /** @param via the follower that redirected to this leader; it relays the connection if this node cannot reach the leader */
   async #dial(
     { nodeId, address }: ManagerAddress,
     via: ManagerAddress | undefined,

@@ -1,4 +1,4 @@
-// Runs the witness of swarmd-net on the real machine, at most one at a time.
+// Runs the witness (witness.ts) with the real machine and network. A new witness replaces the previous one.
 
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -21,7 +21,7 @@ export class WitnessPost {
     this.#options = options
   }
 
-  /** @returns whether a leader hears the witness */
+  /** @returns whether the witness has reached a leader */
   async begin({ order, credentials, engine, hasLiveRestore }: WitnessCall): Promise<boolean> {
     const { clock, log } = this.#options
     const machine = new LocalMachine({ ...this.#options, engine, hasLiveRestore, containers: order.containers })

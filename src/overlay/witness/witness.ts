@@ -7,7 +7,7 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { WitnessLink } from './witness-link.ts'
 
 export interface Observation {
-  /** Asked after the containers were looked at. `gone` also if it was gone at any time since the last look. */
+  /** Checked after the containers. Also `gone` if the engine was down at any time since the last observation. */
   readonly engine: 'answers' | 'silent' | 'gone'
   /** tasks whose container has ended */
   readonly ended: readonly string[]
@@ -18,7 +18,7 @@ export interface WatchedMachine {
   look(): Promise<Observation>
   /** Whether the init system says that the machine shuts down. */
   isShuttingDown(): Promise<boolean>
-  /** Stores for the next swarmd which tasks have ended by themselves. Never throws. */
+  /** Saves for the next swarmd which tasks have exited on their own. Never throws. */
   record(taskIds: readonly string[]): Promise<void>
 }
 
@@ -31,13 +31,13 @@ export interface WitnessOptions {
 }
 
 const LOOK_MS = 100
-/** When the leader has given up the node, looks only serve the record of ended tasks. */
+/** Poll interval after the leader has stopped waiting for this node. Polling then only updates the list of ended tasks. */
 const LATE_LOOK_MS = 1_000
-/** A machine that falls silent while its swarmd is stopped is more likely off than cut off, so it gets only part of the heartbeat period. */
+/** The leader's timeout for the witness, as a share of the heartbeat period. Silence more likely means power-off than a partition. */
 const SILENCE_SHARE = 0.6
-/** With live-restore, containers outlive their engine. But if the machine then falls silent, it has probably been switched off. */
+/** Shorter timeout while the engine is down. Containers with live-restore still run, but silence then probably means power-off. */
 const SILENCE_WITHOUT_ENGINE_MS = 2_000
-/** How long the end of this process waits for the leader to hear of a shutdown. */
+/** How long this process delays its exit until the leader has acknowledged a shutdown of the machine. */
 const LAST_WORD_MS = 2_000
 
 export class Witness {
@@ -81,14 +81,14 @@ export class Witness {
   }
 
   /**
-   * Call this when swarmd-net has to end. If the engine has gone too, the machine shuts down, and even containers with live-restore will
-   * end. Otherwise swarmd-net only restarts, and the leader waits for swarmd as long as without a witness.
+   * Call this when swarmd-net must exit. If the engine has stopped too, the machine is shutting down, and even containers with live-restore
+   * will end. Otherwise swarmd-net is only restarting, and the leader waits for swarmd as long as it would without a witness.
    */
   async close(): Promise<void> {
     const { machine, clock } = this.#options
     if (this.#over.signal.aborted) return
     if (!this.#isShutDown) {
-      // The engine may get its signal in the same moment.
+      // The engine may have been told to stop at the same time, so wait for that to show.
       await sleep(clock, 2 * LOOK_MS)
       if (this.#observation.engine === 'gone' || (await machine.isShuttingDown())) this.#shutDown()
     }
