@@ -62,17 +62,17 @@ export interface AgentOptions {
   readonly executor: Executor
   /** the data plane of this machine, which outlives the worker; undefined if the node has none */
   readonly dataPlane?: DataPlane
-  /** undefined if the node takes no commands about volumes */
+  /** undefined if the node does not support volume commands */
   readonly volumes?: NodeVolumes
-  /** undefined if the node takes no commands about images */
+  /** undefined if the node does not support image commands */
   readonly images?: NodeImages
-  /** undefined if all transfers of the node pass through the leader */
+  /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
   /** run by the agent; undefined if the node measures no usage */
   readonly usage?: UsageMonitor
-  /** told about containers by the agent, and run by its owner; undefined if the node keeps no logs */
+  /** The agent passes container events to it, but the caller must run it. undefined if the node keeps no logs. */
   readonly logs?: LogKeeper
-  /** undefined: managers wait a minute for a node that has stopped as planned */
+  /** reports on the containers after a planned stop of swarmd; undefined: managers then wait a minute for this node */
   readonly witness?: WitnessHost
   /** opened and closed by `run` */
   readonly storage: WorkerStorage
@@ -92,7 +92,7 @@ export interface AgentOptions {
    * releases all other attachments. Without this function, it releases none.
    */
   readonly attachmentsInUse?: () => Promise<ReadonlySet<string>>
-  /** Called when a new session has brought all assignments. */
+  /** Called when a new session has delivered the complete assignments. */
   readonly onAssigned?: () => void
   /** connects to this node's own Docker API, so that managers can use it; undefined if there is none */
   readonly localApi?: () => Promise<Duplex>
@@ -102,7 +102,7 @@ export interface AgentOptions {
 
 export interface AgentRun {
   readonly signal: AbortSignal
-  /** Starts this node's manager. It is called when no other machine was found to be that manager. */
+  /** Starts this node's manager. Called after a check has found no other machine that runs as the same manager. */
   readonly startManager?: (() => void) | undefined
 }
 
@@ -132,16 +132,16 @@ export class Agent {
   readonly #reporter: DataPlaneReporter
   readonly #stop: PlannedStop
   #previousSessionId = ''
-  /** The description has changed while there was no session, perhaps after the hello of the next one. */
+  /** True if the description changed while there was no session. The next session's `hello` may have been sent before the change. */
   #hasUnsentDescription = false
-  /** whether the manager of the last session is new enough to know data planes */
+  /** whether the manager of the last session is new enough to support data planes */
   #managerKnowsDataPlane = false
   /** set while the worker runs */
   #tasks: TaskManager | undefined
   #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
   #prefetcher: ImagePrefetcher | undefined
-  /** Counts the proxy's requests, but only while the agent's owner runs it. */
+  /** Counts the proxy's requests. The agent does not run it; the caller must. */
   readonly requests: RequestCounter
   /** Time from sending a heartbeat to its answer. It shows delays of the manager, the network and this node. */
   readonly heartbeats = new Histogram(HEARTBEAT_BUCKETS_MS)
@@ -202,7 +202,7 @@ export class Agent {
     })
   }
 
-  /** The manager that has accepted the current session, or passes it on. */
+  /** The manager that has accepted the current session, or the follower that relays it. */
   get connectedTo(): ManagerAddress | undefined {
     const { current } = this.#sessions
     return current?.via ?? current?.manager
@@ -247,12 +247,12 @@ export class Agent {
     return this.#assignments.tasks()
   }
 
-  /** This node's tasks, and all that they need. */
+  /** This node's tasks, with their secrets, configs, networks and registry logins. */
   objects(): readonly AssignedObject[] {
     return this.#assignments.objects()
   }
 
-  /** The names that the images of this node's tasks may have, including ended tasks and those that an update will bring. */
+  /** All names under which the engine may have the images of this node's tasks, including ended tasks and pending updates. */
   taskImages(): readonly string[] {
     const ofTasks = this.tasks().map(({ serviceId, spec }) => ({ serviceId, image: spec.ContainerSpec?.Image }))
     return [...ofTasks, ...(this.#prefetcher?.commands ?? [])].flatMap(({ serviceId, image }) =>
@@ -260,7 +260,7 @@ export class Agent {
     )
   }
 
-  /** What the managers have told this node's data plane. */
+  /** The data plane records that the managers have sent to this node. */
   records(): DesiredState | undefined {
     return this.#link?.records
   }
@@ -287,7 +287,7 @@ export class Agent {
     this.#stop.announceLeave()
   }
 
-  /** Call this before the worker stops as planned, if its machine may shut down. It takes some seconds at most. */
+  /** Call this before a planned stop of the worker, since its machine may be shutting down. Takes a few seconds at most. */
   depart(): Promise<void> {
     if (!this.#tasks) return Promise.resolve()
     const { current } = this.#sessions
@@ -422,7 +422,7 @@ export class Agent {
     return removeAllTasks(this.#options, options.signal)
   }
 
-  /** Call this after `run` has ended with NODE_CLONED. Runs until `signal` aborts. */
+  /** Reports to the managers that this machine is a clone. Call it after `run` has thrown NODE_CLONED. Runs until `signal` aborts. */
   reportClone(signal: AbortSignal): Promise<void> {
     return reportClone({ ...this.#options, managers: this.managers }, this.#options.address, signal)
   }
@@ -484,7 +484,7 @@ export class Agent {
     this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
     if (task.httpRole === 'proxy') this.#proxies?.poke()
     if (status.state === 'starting') this.#options.usage?.poke()
-    // The watcher hears nothing of the containers that this process creates and starts.
+    // The watcher gets no events for containers that this process creates and starts, so the log keeper is told here.
     const container = this.#tasks?.container(task.id)
     if (container) this.#options.logs?.onChange(container, task)
     this.#statuses.add(task.id, status)
@@ -590,7 +590,7 @@ export class Agent {
         this.#options.onClusterChange(message)
         return
       case 'open-stream':
-        // A command ends with its session, because the next leader gives its own commands.
+        // A volume command is aborted when its session ends, because the next leader sends its own commands.
         running.scope.spawn('stream', (signal) =>
           running.streams.serve(message, leader, message.request.kind === 'volume' ? session.signal : signal),
         )

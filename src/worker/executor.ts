@@ -23,7 +23,7 @@ export interface ObservedContainer {
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy'
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
-  /** set if the kernel has killed one of the container's processes for memory */
+  /** set if the kernel's OOM killer has killed one of the container's processes */
   readonly outOfMemory?: NonNullable<TaskCause['OutOfMemory']>
   /** set if the container has exited because its engine or its machine has stopped */
   readonly isEndedByNode?: true
@@ -31,7 +31,7 @@ export interface ObservedContainer {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the container exposes; undefined if there are none */
   readonly exposedPorts?: readonly number[]
-  /** valid once the container has started */
+  /** set if the container has `pre_stop` hooks; valid once it has started */
   readonly hasPreStop?: true
 }
 
@@ -54,9 +54,9 @@ export interface MissingImage {
 }
 
 export interface EngineLoss {
-  /** false: no container outlasts the engine's next start */
+  /** false: no container survives the engine's restart */
   readonly hasLiveRestore: boolean
-  /** It has begun to stop all containers. */
+  /** The engine has begun to stop all containers. */
   readonly isShuttingDown: boolean
 }
 
@@ -94,16 +94,15 @@ export interface Executor {
   /** Whether the process of a container that was last seen running still exists; undefined if that cannot be seen. Needs no engine. */
   runs(container: ObservedContainer): boolean | undefined
   /**
-   * The TCP ports on which the container listens now, in ascending order, without those that only loopback reaches. undefined if it does
-   * not run or cannot be seen. Never throws.
+   * The TCP ports on which the container listens now, in ascending order, except those bound to loopback. undefined if the container does
+   * not run or its process is not visible. Never throws.
    */
   listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined>
-  /** How many TCP sockets the container's network has, listeners included. Far cheaper than `listeningPorts`, and never throws either. */
+  /** Number of TCP sockets in the container's network namespace, with listeners. Far cheaper than `listeningPorts`. Never throws. */
   socketCount(container: ObservedContainer): number | undefined
   /**
-   * Runs the task's hooks of this phase in order, each within its time limit. The first failure is TASK_FAILED, with the hook's last output.
-   * An abort ends only the wait: the next call, also that of another process, continues where this one was, and repeats no hook that has
-   * ended.
+   * Runs the task's hooks of this phase in order, each within its time limit. The first failure throws TASK_FAILED with the end of the
+   * hook's output. An abort ends only the wait: the next call, even from another process, resumes and repeats no finished hook.
    */
   runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void>
   /** Removes what a failed or aborted `pre_start` has left, and kills a step that still runs. */
@@ -121,7 +120,7 @@ export interface Executor {
    * The container's log as frames with timestamps (api/logs/log-frames.ts). Output of a terminal becomes stdout frames.
    */
   logs(container: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
-  /** The ways into the container of a proxy's task. */
+  /** Access to the table and the Caddy configuration of a proxy's task. */
   proxyAccess?(taskId: string): ProxyAccess
   /** The folder of this machine with the access log of a proxy's container; undefined if it has none. */
   accessLogFolder?(container: ObservedContainer): Promise<string | undefined>
@@ -140,7 +139,7 @@ export function stepAborted(): CodedError {
   return new CodedError('STEP_ABORTED', 'the step was aborted')
 }
 
-/** The ways into the container of a proxy. */
+/** Access to a proxy's container: the folder with its routing table, and Caddy's admin API. */
 export interface ProxyAccess {
   readonly folder: {
     readonly secret: string | undefined

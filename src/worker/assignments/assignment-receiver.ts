@@ -33,14 +33,14 @@ export interface AssignmentReceiverOptions {
 
 export class AssignmentReceiver {
   readonly #options: AssignmentReceiverOptions
-  /** Only the complete assignments count as the answer to `hello`, because they may say that a waiting task must not start. */
+  /** Marks `hello` as answered. Called only on the complete assignments, because they may say that a waiting task must not start. */
   #helloAnswered: () => void = () => {}
 
   constructor(options: AssignmentReceiverOptions) {
     this.#options = options
   }
 
-  /** Call this just before `hello` is sent. @returns what `hello` tells the leader */
+  /** Call this just before `hello` is sent. @returns digests of the assignments and statuses that this node has, for `hello` */
   beginSession(): Holdings {
     const { assignments, tasks, link, contact } = this.#options
     assignments.beginSession()
@@ -77,21 +77,21 @@ export class AssignmentReceiver {
       if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
       else tasks.assign(assigned.task)
     }
-    // No task waits for a network, which comes with the first task on it.
+    // Tasks may be waiting for a secret, config or login. None waits for a network, which arrives with its first task.
     if (change.set.some(({ kind }) => kind !== 'task' && kind !== 'network')) tasks.pokeAll()
-    // The records follow the tasks, because the tasks decide which addresses are still in use. Under an older manager, the data plane keeps
-    // the records that it has.
+    // Records are passed on after the tasks, because the tasks decide which addresses are still in use. An older manager sends no records,
+    // so the data plane keeps those that it has.
     if (sendsRecords()) link.accept({ ...change, ...change.records }, message.sequence)
     if (!message.quiet) link.answer()
     if (!change.complete) return
     this.#helloAnswered()
-    // The leader leaves out the objects only if it has every status.
+    // If the leader has not resent the objects, it already has every status.
     if (replacesObjects(change)) this.#reportNews()
     tasks.confirm()
     onComplete()
   }
 
-  /** The attachment of a plain container (`docker run --network`) runs at once, because the worker starts no container for it. */
+  /** Reports the attachment of a plain container (`docker run --network`) as running at once: there is no container to start. */
   #reportAttached({ id, status, desiredState }: Task): void {
     const { statuses, clock } = this.#options
     if (compareTaskStates(status.state, 'running') >= 0 || compareTaskStates(desiredState, 'running') > 0) return
@@ -103,7 +103,7 @@ export class AssignmentReceiver {
     })
   }
 
-  /** A new leader may lack even statuses that an earlier leader has acknowledged. */
+  /** Resends all statuses that are newer than the leader's. A new leader may lack even those that its predecessor acknowledged. */
   #reportNews(): void {
     const { assignments, tasks, statuses } = this.#options
     for (const task of assignments.tasks()) {

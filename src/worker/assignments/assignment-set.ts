@@ -19,7 +19,7 @@ export type AssignedObject = Exclude<Assigned, DataPlaneRecord>
 export interface AssignmentChange {
   /** true: the set replaces all earlier assignments */
   readonly complete: boolean
-  /** The only sections that a complete set replaces, if it resumes a session; otherwise undefined. */
+  /** When a session is resumed, a complete set replaces only these sections of the assignments. undefined: it replaces all. */
   readonly outdated: ReadonlySet<string> | undefined
   /** sorted by kind and id */
   readonly set: readonly AssignedObject[]
@@ -66,7 +66,7 @@ interface Parts {
 
 export class AssignmentSet {
   readonly #objects = new Map<string, AssignedObject>()
-  /** Never stored: after a restart the worker has neither the contents of secrets nor records. */
+  /** Digest of each section of the assignments. Not saved, because a restarted worker has lost secret payloads and records. */
   readonly #digests = new Map<string, number>()
   #sequence: number | undefined
   /** parts of a change that the manager sends in several messages, until the last part has arrived */
@@ -107,7 +107,7 @@ export class AssignmentSet {
     return this.#change(parts, this.#noteDigests(parts.complete, message.summary))
   }
 
-  /** What the next leader need not send again. */
+  /** Digests of the sections that this node has, so that the next leader need not send them again. */
   digests(): Digests {
     return [...this.#digests].slice(0, LIMITS.resumedSections)
   }
@@ -162,7 +162,7 @@ export class AssignmentSet {
     return tasks.sort((a, b) => compareText(a.id, b.id))
   }
 
-  /** Whether a task stops when the node has no leader. */
+  /** Whether any task is fenced, which means that it must stop when this node loses contact with the leader. */
   hasFencedTask(): boolean {
     return this.objects().some((object) => object.kind === 'task' && isFenced(object.task))
   }

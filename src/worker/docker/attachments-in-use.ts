@@ -9,7 +9,7 @@ import { belongsTo } from './stranded.ts'
 export interface AttachedContainer {
   readonly id: string
   readonly name: string
-  /** not if it was just created, or waits for its restart: it is about to run */
+  /** False for a container that is about to run, because it was just created or waits for its restart. */
   readonly isStopped: boolean
 }
 
@@ -28,7 +28,7 @@ interface ConnectedContainer {
   } | null
 }
 
-/** A container that has not started after this time has failed to, or was only created. */
+/** A container that has not started after this time counts as stopped: its start has failed or was never requested. */
 export const START_MS = 10_000
 
 /**
@@ -66,7 +66,7 @@ export async function attachmentsInUse(
   )
 }
 
-/** The ids of cluster networks, by each name that their parts can have. A container still has that name after a prune of the part. */
+/** Ids of cluster networks, by each name that their engine networks can have. Containers keep that name after a `network prune`. */
 export function idsByPartName(networks: ReadonlyMap<string, Network>): ReadonlyMap<string, string> {
   return new Map(
     [...networks.values()].flatMap(({ id, spec: { Name = '' } }) => [
@@ -84,7 +84,7 @@ export async function concernsPlainContainer(engine: EngineClient, line: string)
   const { Action, Actor } = JSON.parse(line) as { Action: string; Actor: { ID: string; Attributes: object | null } }
   if (Action !== 'start' && Action !== 'die') return true
   if (TASK_ID_LABEL in (Actor.Attributes ?? {})) return false
-  // The engine sends the event before it updates the list, but an inspection waits for that.
+  // The engine sends the event before it updates its container list. An inspect request waits until it has done so.
   await engine
     .docker()
     .getContainer(Actor.ID)
@@ -93,7 +93,7 @@ export async function concernsPlainContainer(engine: EngineClient, line: string)
   return true
 }
 
-/** What shows the container of an attachment: `NETWORK/ADDRESS`, or `NETWORK//NAME` on a node-local network, which has no addresses. */
+/** Keys to find an attachment's container: `NETWORK/ADDRESS`, or `NETWORK//NAME` on a node-local network, which has no addresses. */
 export function attachmentKeys({ attachments, spec }: Task): readonly string[] {
   return attachments.flatMap(({ networkId, addresses, isNodeLocal }) =>
     isNodeLocal

@@ -1,5 +1,5 @@
-// Removes built images that no release, service or task names any more. Each deployment with --build leaves one on every node, so this
-// also runs while the clean-up is off. It removes names without force, so the engine keeps what a container or another name still uses.
+// Removes built images that no release, service or task uses any more. It runs even if the clean-up is off, because each deployment with
+// --build leaves an image on every node. Tags are removed without force, so an image with a container or another tag stays.
 
 import { parseBuiltImage, withVariantNames } from '../../api/images/built-image.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
@@ -9,13 +9,13 @@ import type { EngineClient } from './engine-client.ts'
 
 export interface BuiltImageSweepOptions {
   readonly engine: Pick<EngineClient, 'docker'>
-  /** undefined while no leader has said which images the cluster keeps */
+  /** The images that the cluster still needs; undefined until a leader has sent the list. */
   readonly needed: () => readonly string[] | undefined
   readonly clock: Clock
   readonly log: Log
 }
 
-/** A deployment sends its images before it stores its release, and that can take long. */
+/** How long an unneeded image is kept. A deployment sends its images before it stores its release, and that can take long. */
 export const SPARED_MS = 3_600_000
 const EVERY_MS = 600_000
 

@@ -1,4 +1,4 @@
-// The worker's way into a proxy's container: a folder among the task's files, in which Caddy opens its admin socket.
+// Talks to Caddy's admin API in a proxy's container, through a socket that Caddy opens in a folder among the task's files.
 
 import { constants } from 'node:fs'
 import { chown, mkdir, open, rename } from 'node:fs/promises'
@@ -17,9 +17,9 @@ import { ADMIN_SOCKET, START_CONFIG } from '../proxy/caddy-config.ts'
 const FOLDER = 'proxy'
 const O_PATH = 0o10000000
 const TIMEOUT_MS = 60_000
-/** The cause stands at the end of an error of Caddy. */
+/** Only this many characters of an answer are kept, from its end: Caddy's errors name their cause last. */
 const MAX_ERROR = 300
-/** Halves the time of Go's garbage collector, for about 20 MiB. */
+/** Halves the time that Go's garbage collector takes, and costs about 20 MiB of memory. */
 const FEWER_COLLECTIONS = 'GOGC=200'
 
 /** The spec of a proxy's container, without the mount that `proxyFolder` replaces, and with a volume for the access log. */
@@ -55,20 +55,20 @@ export async function loadConfig(files: TaskFiles, taskId: string, config: strin
   await ask(files, taskId, { method: 'POST', path: '/load', body: config }, signal)
 }
 
-/** The `@id` at the top of the configuration that Caddy has. @throws like `loadConfig` */
+/** The top-level `@id` of Caddy's current configuration. @throws like `loadConfig` */
 export async function loadedId(files: TaskFiles, taskId: string, signal: AbortSignal): Promise<string> {
   return (await ask(files, taskId, { method: 'GET', path: '/config/@id' }, signal)).replaceAll('"', '')
 }
 
-/** Returns the end of the answer. */
+/** Returns the last MAX_ERROR characters of the answer. */
 async function ask(
   files: TaskFiles,
   taskId: string,
   { method, path, body }: { readonly method: string; readonly path: string; readonly body?: string },
   signal: AbortSignal,
 ): Promise<string> {
-  // The container can write to the folder, so it could put a link to another socket of the host there. The path of a
-  // descriptor is also short enough for a socket.
+  // Open without following symlinks: the container can write to the folder, and could plant a link to another socket of the host. The
+  // descriptor's path in /proc also stays within the length limit of socket paths.
   const file = await open(join(proxyFolderOf(files, taskId), ADMIN_SOCKET), O_PATH | constants.O_NOFOLLOW)
   try {
     if (!(await file.stat()).isSocket()) throw new CodedError('PROXY_REFUSED', `${ADMIN_SOCKET} is not a socket`)

@@ -24,7 +24,7 @@ import { hostPorts, predefinedNetworks } from './task-networks.ts'
 
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id'
-/** It tells a worker that has lost the task's assignment to look for hooks. */
+/** Marks a container with `pre_stop` hooks, so that a worker still runs them after it has lost the task's assignment. */
 export const PRE_STOP_MARK = 'io.swarmctl.has-pre-stop'
 
 const HOSTNAME_BYTES_MAX = 64
@@ -72,9 +72,9 @@ export interface ContainerBodyOptions {
   readonly files: readonly FileMount[]
   /** true: the engine must give the files the container's SELinux label */
   readonly needsLabels?: boolean
-  /** the engine's, for a task that names none */
+  /** the engine's default log driver, used if the task names none */
   readonly defaultLogDriver?: string | undefined
-  /** what the engine's configuration gives to json-file */
+  /** the options for json-file from the engine's configuration */
   readonly engineLogOptions?: LogDriverOptions | undefined
   /** replaces the engine's socket in bind mounts; undefined: containers get the engine's own socket */
   readonly dockerSocket: SocketSource | undefined
@@ -300,7 +300,7 @@ function mounts(
   return [...asked, ...given]
 }
 
-/** json-file has no limit by default. Anybody can make the proxy write a line, so its limit is lower. */
+/** Limits the size of json-file logs, which is unlimited by default. The proxy's limit is lower: any client can make it log. */
 function logDriver(task: ResolvedTask['task'], options: ContainerBodyOptions): Driver | undefined {
   const driver = task.spec.LogDriver ?? task.logDriver
   if ((driver?.Name || options.defaultLogDriver) !== 'json-file') return driver

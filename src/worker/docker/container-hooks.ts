@@ -1,5 +1,5 @@
-// Runs a task's hooks, each one once. Their plan and their progress are among the task's files, which outlive swarmd and, like the
-// task's container, end with the machine's power.
+// Runs each of a task's hooks once. The plan and the progress are saved with the task's files, which survive a restart of swarmd. Like the
+// task's container, they do not survive a reboot.
 
 import type { CommandHook, HookPhase } from '../../api/hooks/task-hooks.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -32,7 +32,7 @@ export class ContainerHooks {
     this.#clock = clock
   }
 
-  /** Call this before the task's container is created. */
+  /** Saves the plan. Call this before the task's container is created. */
   keep(taskId: string, plan: HookPlan): Promise<void> {
     return this.#files.store(taskId, PLAN_FILE, plan)
   }

@@ -30,7 +30,7 @@ export async function* containerLogs(
     const { Config: config } = await engine.docker(limited).getContainer(containerId).inspect()
     return { config, body: await engine.logs(containerId, query, limited) }
   }
-  // A follower waits for an engine that hangs.
+  // With `follow` there is no time limit: the request waits for an engine that hangs.
   const { config, body } = await (follow ? open(signal) : engineAnswer(clock, signal, open))
   const end = () => body.destroy()
   signal.addEventListener('abort', end, { once: true })

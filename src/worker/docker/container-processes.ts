@@ -1,18 +1,18 @@
-// Tells from the kernel whether a container runs, which also works while its engine does not.
+// Finds out from /proc whether a container runs. This also works while the engine is down.
 
 import { existsSync, readFileSync } from 'node:fs'
 import type { ObservedContainer } from '../executor.ts'
 
 export class ContainerProcesses {
   readonly #proc: string
-  /** The processes of an engine on another machine, or in another pid namespace, are not. */
+  /** Whether the containers' processes appear in `#proc`. They do not if the engine is on another machine or in another pid namespace. */
   #areVisible = false
 
   constructor(proc = '/proc') {
     this.#proc = proc
   }
 
-  /** undefined until one container was found. The first process of a container ends after all its others. */
+  /** undefined until any container has been found in `#proc`. Checks only the main process, which is the last to exit. */
   runs({ pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>): boolean | undefined {
     if (pid <= 0) return undefined
     if (this.#areVisible) return existsSync(`${this.#proc}/${pid}`)

@@ -29,11 +29,11 @@ interface Known {
 
 const RECONNECT_MS = { first: 50, max: 1_000 }
 const INSPECTS_AT_ONCE = 8
-/** An engine may learn of a kill for memory only after the container's end, so `oom` is among them. `kill` may begin a shutdown. */
+/** `oom` is needed because an engine may notice an OOM kill only after the exit. `kill` may mean that the engine shuts down. */
 const EVENTS = ['start', 'die', 'destroy', 'health_status', 'oom', 'kill']
 /**
- * No event tells that a check of a starting container has failed, except `exec_die`, which would also come for every check of every
- * healthy container. So a starting container is inspected again, less often the longer it takes.
+ * Intervals at which a starting container is inspected for failed health checks. The only event for a failed check is `exec_die`, which
+ * would also fire for every check of every healthy container.
  */
 const CHECK_LOOK_MS = { first: 2_000, max: 15_000 }
 
@@ -52,12 +52,12 @@ export class ContainerTracker {
   readonly #withOomEvent = new Set<string>()
   /** ids of tasks whose container is being created by this process */
   readonly #making = new Set<string>()
-  /** the next inspection of each container that waits for its first successful check */
+  /** timers for the next inspection of containers that wait for their first successful health check */
   readonly #checkLooks = new Map<string, Timer>()
   /** reports a container's state to the watcher; set while events are read */
   #tell: ((containerId: string) => void) | undefined
   #count = 0
-  /** set from a signal that another process has sent to a container, until the engine has shown that it does not shut down */
+  /** Set after another process has sent a signal to a container, until a check shows that the engine is not shutting down. */
   #signalCheck: Promise<void> | undefined
 
   constructor(options: {
@@ -188,7 +188,7 @@ export class ContainerTracker {
     this.#checkLooks.set(containerId, timer)
   }
 
-  /** Marks an exit that the node has caused. One with 0 gets an error too, so that the task does not count as complete. */
+  /** Marks an exit caused by a shutdown of the engine or machine. Exit code 0 gets an error, so the task does not count as complete. */
   async #withCause(container: ObservedContainer, finishedAt: string): Promise<ObservedContainer> {
     const { containerId, state, exitCode, error } = container
     if (state !== 'exited' || this.#stopping.has(containerId)) return container

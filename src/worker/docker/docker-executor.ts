@@ -92,9 +92,9 @@ export interface DockerExecutorOptions {
   readonly engine: string
   /** directory for runtime state, such as secrets on a memory-backed file system; the engine must see it at the same path */
   readonly execRoot: string
-  /** /proc as the engine sees it, if it has process ids of its own */
+  /** path of the engine's /proc, if the engine runs in its own pid namespace */
   readonly engineProc?: string
-  /** Gets a task's image from another node. It resolves with the reason if it cannot, and with '' otherwise. */
+  /** Gets a task's image from another node. Resolves with '' on success, and otherwise with the reason. */
   readonly imageFromPeer?: (request: ImageRequest, signal: AbortSignal) => Promise<string>
   readonly clock: Clock
   readonly log: Log
@@ -108,11 +108,11 @@ export interface DockerExecutorOptions {
   readonly plugins?: () => Promise<readonly EnginePlugin[]>
   /** Called with the engine's whole answer each time the node is described. */
   readonly onInfo?: ((info: EngineInfo) => void) | undefined
-  /** undefined: only the engine tells of kills for memory */
+  /** detects OOM kills; undefined: only the engine's own report is used */
   readonly memory?: Pick<MemoryWatch, 'killIn'>
-  /** tasks that are known to have ended by themselves while swarmd was stopped */
+  /** ids of tasks that are known to have exited on their own while swarmd was stopped */
   readonly endedTasks?: () => Promise<readonly string[]>
-  /** Resolves when the container's log is safe, or after a short time. */
+  /** Resolves when the container's log no longer needs the container, or after a short timeout. */
   readonly beforeRemoval?: (container: ObservedContainer, signal: AbortSignal) => Promise<void>
   /** maximum number of parallel requests that create or start containers (default 16, see bench/worker.ts) */
   readonly concurrency?: number
@@ -142,7 +142,7 @@ export class DockerExecutor implements Executor {
    */
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
-  /** tasks that are known to have one egress link at most, which saves a look at their networks */
+  /** tasks with no networks besides overlays, and so at most one gateway; they can skip `#joinOthers` after their start */
   readonly #withOneGateway = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined
@@ -256,7 +256,7 @@ export class DockerExecutor implements Executor {
     return this.#info
   }
 
-  /** undefined if the engine's default driver is another one, whose options a container with json-file does not get */
+  /** The engine's options for json-file. undefined if its default driver is another one: json-file does not inherit its options. */
   async #jsonFileOptions(info: EngineInfo, image: string): Promise<LogDriverOptions | undefined> {
     if (info.LoggingDriver !== 'json-file') return undefined
     const isOthers = this.#logOptions !== undefined
@@ -266,7 +266,7 @@ export class DockerExecutor implements Executor {
       return await asked
     } catch (error) {
       if (this.#logOptions === asked) this.#logOptions = undefined
-      // The attempt of another task may have failed because of that task's image.
+      // The failed request was shared with another task, whose image may be the cause. Try again with this task's image.
       if (isOthers) return this.#jsonFileOptions(info, image)
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       return undefined
@@ -407,7 +407,7 @@ export class DockerExecutor implements Executor {
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       this.#networks.forget() // somebody may have removed a network, so check all networks before the next use
-      // No event announces the exit code that the engine gives such a container.
+      // The engine gives a container that failed to start an exit code, but sends no event for it.
       const refused = await this.#tracker.inspect(containerId).catch(() => undefined)
       if (refused) this.#watcher?.onChange(refused)
       throw taskFailed(`starting container failed: ${errorMessage(error)}`, error)
@@ -416,7 +416,7 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  /** Does what needs the addresses that the engine has chosen on networks other than overlays. */
+  /** Completes the hosts file and the reply routes, which need the addresses that the engine chose on networks other than overlays. */
   async #joinOthers(taskId: string, containerId: string): Promise<void> {
     try {
       const { NetworkSettings } = await this.#inspect(containerId)
@@ -504,8 +504,8 @@ export class DockerExecutor implements Executor {
   }
 
   /**
-   * Calls `listener` when a container was removed or renamed, has left a network or has started without a task, and when such an event may have been missed. Runs until `signal`
-   * aborts.
+   * Calls `listener` when a container was removed or renamed or has left a network, when a plain container has started or exited, and when
+   * such an event may have been missed. Runs until `signal` aborts.
    */
   async watchDepartures(listener: () => void, signal: AbortSignal): Promise<void> {
     const filters: EventFilters = {
@@ -536,7 +536,7 @@ export class DockerExecutor implements Executor {
     listener()
   }
 
-  /** Returns the plain containers, running or not, by the ids of their attachments. @param networks those of the attachments, by id */
+  /** Returns the plain containers, running or not, by the ids of their attachments. @param networks the attachments' networks */
   async attachmentsInUse(
     attachments: readonly Task[],
     networks: ReadonlyMap<string, Network>,
@@ -545,7 +545,7 @@ export class DockerExecutor implements Executor {
     return attachmentsInUse(this.#engine, ids, attachments, this.#options.clock.wallMs())
   }
 
-  /** Removes the egress network if it lies in a former node subnet and no container runs on it. @returns whether it did */
+  /** Removes the egress network if it still uses a previous node subnet and no container runs on it. @returns whether it did */
   async removeFormerEgress(): Promise<boolean> {
     const facts = await this.#options.dataPlane?.facts()
     return facts?.isEgressFormer === true && this.#networks.removeIdle(EGRESS_NETWORK_ID)
@@ -560,7 +560,7 @@ export class DockerExecutor implements Executor {
       folder: new TableFolder(this.#files, taskId, this.#options.clock),
       load: (config, signal) => this.#reloadProxy(taskId, config, signal),
       loadedId: async (signal) => {
-        // Each process asks this first, also one that finds the proxy running.
+        // Opened here because each swarmd process calls `loadedId` first, even if the proxy is already running.
         await this.#passwords.open(taskId, proxyFolderOf(this.#files, taskId))
         return loadedId(this.#files, taskId, signal)
       },
@@ -603,7 +603,7 @@ export class DockerExecutor implements Executor {
     return imageFromPeer && ((isRegistryDown) => imageFromPeer({ ...request, isRegistryDown }, signal))
   }
 
-  /** A missing image rejects the task here, before an update stops the task's predecessor. */
+  /** Pulls the images of `pre_start` steps now, so that a missing image fails the task before an update stops its predecessor. */
   async #pullSteps(resolved: ResolvedTask, signal: AbortSignal): Promise<void> {
     const own = wantedImage(resolved)
     for (const step of replicaSteps(resolved.task.serviceLabels)) {
@@ -611,7 +611,7 @@ export class DockerExecutor implements Executor {
       if (image === undefined) continue
       const registryAuth = stepLogin(step, own.image, resolved.registryAuth)
       const found = await this.#images.fetch({ ...own, image, registryAuth }, undefined, signal)
-      // The container of such a step is created by the image's own name, so a copy does not help.
+      // The step's container is created with the image's original name, so a copy under another name does not help.
       if (found.kind === 'present' && found.name === image) continue
       throw taskFailed(
         `pre_start step ${number}: ${missingImageText(image, found.kind === 'missing' ? found.problem : '')}`,
@@ -646,7 +646,7 @@ function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }:
   return { serviceId, image: spec.ContainerSpec?.Image ?? '', registryAuth, policy: pullPolicy(serviceLabels) }
 }
 
-/** The containers of `pre_start` steps are made from the task's spec too. */
+/** Replaces the image in the task's spec, from which the containers of `pre_start` steps are made too. */
 function withImage(resolved: ResolvedTask, Image: string): ResolvedTask {
   const { spec } = resolved.task
   return { ...resolved, task: { ...resolved.task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Image } } } }

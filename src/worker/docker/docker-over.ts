@@ -1,5 +1,5 @@
-// dockerode's typed methods over a connection of ours. Its own transport, docker-modem, copies the body of a `create` into the URL, follows
-// redirects with a request whose failure ends the process, waits for ever if an answer breaks off, and prefers DOCKER_HOST to a given socket.
+// Runs dockerode's typed methods over our own transport. Its default, docker-modem, copies the body of a `create` into the URL, crashes the
+// process if a redirected request fails, hangs if a response breaks off, and prefers DOCKER_HOST to a given socket.
 
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { stringify } from 'node:querystring'
@@ -22,7 +22,7 @@ export interface EngineTransport {
   readonly maxBytes: number
 }
 
-/** What a method of dockerode asks of its modem. */
+/** The request that a dockerode method passes to `modem.dial`. */
 interface Dial {
   readonly method: string
   readonly path: string
@@ -35,8 +35,8 @@ interface Dial {
 const OK_STATUSES: readonly number[] = [200, 201, 204, 304]
 
 /**
- * The methods throw ENGINE_ERROR if the engine refuses, and otherwise the errors of the transport. `logs` always gives a stream. Names and
- * ids become part of the path as they are, so the caller escapes them. `abortSignal` is not supported: it belongs to the transport.
+ * The methods throw ENGINE_ERROR if the engine refuses, and otherwise the errors of the transport. `logs` always returns a stream. The
+ * caller must escape names and ids, which go into the path unchanged. `abortSignal` is ignored: aborting is the transport's job.
  */
 export function dockerOver(transport: EngineTransport): Docker {
   const dial = (call: Dial, done: (error: unknown, result?: unknown) => void): void => {
@@ -45,7 +45,7 @@ export function dockerOver(transport: EngineTransport): Docker {
   return new Docker({ modem: { dial } } as Docker.DockerOptions)
 }
 
-/** Whether the engine has refused; if `status` is given, with that one. The error's message is then the engine's own text. */
+/** Whether this is an error response of the engine, with `status` if given. The error's message is then the engine's own text. */
 export function isEngineError(error: unknown, status?: number): boolean {
   if (!(error instanceof CodedError) || error.code !== 'ENGINE_ERROR') return false
   return status === undefined || error.details.status === status
@@ -64,7 +64,7 @@ export function unlessRefused(error: unknown): undefined {
 async function exchange({ send, broken, maxBytes }: EngineTransport, call: Dial): Promise<unknown> {
   const response = await send(requestOf(call))
   const isOk = OK_STATUSES.includes(response.statusCode ?? 0)
-  // Otherwise a log that is not followed would be read into memory.
+  // Logs are always streamed. Otherwise a log without `follow` would be read into memory whole.
   if (isOk && (call.isStream || call.path.endsWith('/logs?'))) return response
   const { status, body } = await readAnswer(response, maxBytes).catch((cause: unknown) => {
     throw broken(cause)
@@ -91,7 +91,7 @@ function requestOf({ method, path, options = {}, authconfig }: Dial): EngineRequ
   return { method, path: path.replace(/\?$/, '') + (query && `?${query}`), headers, body }
 }
 
-/** Never null, because dockerode reads fields of the result where nobody would catch an error. */
+/** Never returns null: dockerode reads fields of the result in a callback, where nothing would catch the TypeError. */
 function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text) ?? {}

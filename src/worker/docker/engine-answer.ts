@@ -1,4 +1,4 @@
-// A time limit for the requests that open a log. Reading has none: a search or a slow reader may keep a working log silent for long.
+// Time limit for requests that open a log. Reading has no limit: a search or a slow reader can delay the output for a long time.
 
 import { untilAborted } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'

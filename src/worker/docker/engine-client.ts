@@ -61,14 +61,14 @@ export class EngineClient {
 
   /** Destroy the stream to end the request. Throws like `docker`. */
   async logs(containerId: string, options: Docker.ContainerLogsOptions, signal?: AbortSignal): Promise<Readable> {
-    // The types of dockerode promise a stream only to a follower.
+    // dockerode's types declare a stream only for `follow: true`, but our transport always returns one.
     const logs = this.docker(signal)
       .getContainer(containerId)
       .logs(options as { follow: true })
     return (await logs) as Readable
   }
 
-  /** A new connection, from which nothing is read. @throws {CodedError} ENGINE_UNAVAILABLE */
+  /** Opens a raw connection to the engine. The socket is paused. @throws {CodedError} ENGINE_UNAVAILABLE */
   async socket(): Promise<Socket> {
     const to = addressOptions(this.#address)
     const socket = 'host' in to ? connect(to) : connect(to.socketPath)

@@ -1,6 +1,6 @@
-// Tells whether a container was ended by its engine or its machine. An engine without live-restore sends its containers the stop signal
-// when it shuts down, and records nothing that shows it. But it refuses new connections before it does so. So a program has ended by
-// itself if the same run of the engine still accepts a connection afterwards.
+// Finds out whether a container exited because its engine or machine shut down. An engine without live-restore stops its containers when it
+// shuts down, and does not record this. But it refuses new connections first. So a container has exited on its own if the same engine
+// process still accepts a connection afterwards.
 
 import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
@@ -8,14 +8,14 @@ import { EngineClient } from './engine-client.ts'
 
 export const ENDED_BY_ENGINE = 'the Docker Engine stopped the container when it shut down'
 
-/** SIGKILL, SIGTERM, and the code that an engine gives a container of which it finds no trace, as after a reboot */
+/** Exit codes for SIGKILL, for SIGTERM, and for a container whose process the engine cannot find, as after a reboot. */
 const OUTSIDE_CODES: readonly number[] = [137, 143, 255]
 
 interface EngineRun {
-  /** The API has no start time, but the engine creates its default bridge anew at each start. Empty if it has no such bridge. */
+  /** Creation time of the default bridge, which the engine recreates at each start; empty without one. The API has no start time. */
   readonly startedAt: string
   readonly hasLiveRestore: boolean
-  /** wall time at which it still accepted a connection */
+  /** wall time at which this engine process was seen to accept connections */
   readonly seenMs: number
 }
 
@@ -23,12 +23,12 @@ export class EngineExits {
   readonly #address: string
   readonly #clock: Clock
   readonly #endedTasks: () => Promise<readonly string[]>
-  /** the run of the engine whose containers were listed last; undefined before the first list */
+  /** the engine process whose containers were listed last; undefined before the first list */
   #listed: EngineRun | undefined
   /** set while the containers are being listed */
   #listing: EngineRun | undefined
 
-  /** @param endedTasks tasks that are known to have ended by themselves while swarmd was stopped */
+  /** @param endedTasks ids of tasks that are known to have exited on their own while swarmd was stopped */
   constructor(address: string, clock: Clock, endedTasks: () => Promise<readonly string[]>) {
     this.#address = address
     this.#clock = clock
@@ -47,7 +47,7 @@ export class EngineExits {
     }
   }
 
-  /** Of the engine that has last listed its containers; true if that is unknown. */
+  /** Whether the engine had live-restore when its containers were last listed; true if unknown. */
   get hasLiveRestore(): boolean {
     return this.#listed?.hasLiveRestore ?? true
   }
@@ -57,12 +57,12 @@ export class EngineExits {
     await this.#askStart()
   }
 
-  /** Call this when an exit is first seen. @throws {CodedError} ENGINE_UNAVAILABLE while the engine shuts down: ask the next one */
+  /** Call this when an exit is first seen. @throws {CodedError} ENGINE_UNAVAILABLE during a shutdown: retry after the restart */
   async wasEnded({ taskId, exitCode }: ObservedContainer, finishedAt: string): Promise<boolean> {
     const [before, listing] = [this.#listed, this.#listing]
     const run = before ?? listing
     if (!run) return false
-    // With live-restore, the bridge is new only if no container has survived. A program may still have failed by itself before that.
+    // With live-restore, the bridge is recreated only if no container survived. Other exit codes mean that the program ended itself.
     if (run.hasLiveRestore && !(listing?.startedAt && OUTSIDE_CODES.includes(exitCode))) return false
     const finishedMs = parseTime(finishedAt)
     const startedAt = listing && finishedMs < listing.seenMs ? listing.startedAt : await this.#askStart()

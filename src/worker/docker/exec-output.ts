@@ -1,5 +1,5 @@
-// Starts an exec and reads its output. If the engine cannot write the output, it gives the exec the exit code 126, whatever the command
-// does. So the connection belongs to a process that outlives swarmd and, without it, discards the output.
+// Starts an exec and reads its output. If the engine cannot write the output, it sets the exit code to 126, whatever the command does. So a
+// relay process holds the connection. It outlives swarmd, and discards the output once swarmd is gone.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -47,7 +47,7 @@ async function send(engine: EngineClient, execId: string): Promise<Readable> {
     const relay = spawn('sh', ['-c', RELAY], { stdio: [socket, 'pipe', 'ignore'], detached: true })
     await once(relay, 'spawn')
     relay.unref()
-    // With a listener, Node.js keeps the output of a process that has ended.
+    // Without a listener, Node.js would discard unread output when the process exits.
     relay.stdout.on('readable', () => {})
     await new Promise((resolve) => socket.write(`${head.join('\r\n')}${END_OF_HEAD}${BODY}`, resolve))
     return relay.stdout

@@ -1,5 +1,5 @@
-// Keeps the engine's network `docker_gwbridge`, which every node of Docker's Swarm has. No task is attached to it here, but stacks such
-// as swarmprom reach the host at its address, and programs of the host listen there for containers only.
+// Maintains the engine's network `docker_gwbridge`, which every Docker Swarm node has. No task is attached to it here. But stacks such as
+// swarmprom reach the host at its address, and host programs listen there to serve only containers.
 
 import type Docker from 'dockerode'
 import { ENGINE_GATEWAY_BRIDGE } from '../../overlay/records/data-plane-config.ts'
@@ -20,7 +20,7 @@ const DEFAULT_SETTINGS: BridgeSettings = {
 
 export class GatewayBridge {
   readonly #engine: EngineClient
-  /** A network that was removed returns with its settings, because its owner may have chosen the subnet. */
+  /** The last seen settings. A removed network is recreated with them, because the administrator may have chosen the subnet. */
   #settings = DEFAULT_SETTINGS
 
   constructor(engine: EngineClient) {
@@ -48,7 +48,7 @@ async function settingsOf(engine: EngineClient, signal: AbortSignal): Promise<Br
 }
 
 async function create(engine: EngineClient, settings: BridgeSettings, signal: AbortSignal): Promise<void> {
-  // The label keeps swarmd's `network prune` away. It is empty, because this network is no part of a cluster network.
+  // The label protects the network from swarmd's `network prune`. Its value is empty, since there is no cluster network.
   const Labels = { [NETWORK_ID_KEY]: '' }
   const body = { ...settings, Name: ENGINE_GATEWAY_BRIDGE, Driver: 'bridge', CheckDuplicate: true, Labels }
   await engine.docker(signal).createNetwork(body)

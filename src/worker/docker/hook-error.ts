@@ -1,9 +1,9 @@
 import { BEFORE_HOOK_OUTPUT, type HookPhase } from '../../api/hooks/task-hooks.ts'
 
-/** An exit code, the end of the time limit, or why the hook could not run. */
+/** How a hook ended: its exit code, 'late' after a timeout, or the reason why it could not run. */
 export type HookEnd = number | 'late' | { readonly cause: string }
 
-/** What users read about a hook that has ended; empty after a success. */
+/** The error message for a hook that has ended; empty after a success. */
 export function hookError(
   phase: HookPhase,
   { number, timeoutMs }: { readonly number: number; readonly timeoutMs: number },

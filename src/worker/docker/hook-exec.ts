@@ -13,7 +13,7 @@ import type { HookOutput } from './hook-output.ts'
 export interface HookRun {
   readonly engine: EngineClient
   readonly clock: Clock
-  /** of the task's container */
+  /** id of the task's container */
   readonly containerId: string
   readonly output: HookOutput
   readonly signal: AbortSignal
@@ -28,7 +28,7 @@ interface ExecState {
 const LOOK_MS = 200
 
 /**
- * @param known.execId of an earlier attempt; undefined if there was none
+ * @param known.execId the exec of an earlier attempt; undefined if there was none
  * @param known.keep stores the id of a new exec, before its command starts
  * @returns the exit code
  * @throws {CodedError} TASK_FAILED if the container has ended; the errors of EngineClient
@@ -55,7 +55,7 @@ export async function runExec(
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       if (!(await isAlive(run))) throw taskFailed('the container has ended')
-      // The copy of a volume pauses the container for a moment.
+      // 409: the container is paused, which happens briefly while one of its volumes is copied.
       if (!isEngineError(error, 409)) throw error
     }
     await sleep(clock, LOOK_MS, signal)

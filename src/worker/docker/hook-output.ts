@@ -1,4 +1,4 @@
-// Keeps the end of what a hook prints, for the task's error. Secrets are taken out first, so that no cut leaves a part of one.
+// Keeps the end of a hook's output, for the task's error. Secrets are masked before truncation, which could leave part of one.
 
 import { StringDecoder } from 'node:string_decoder'
 import { framesOf } from '../../api/logs/log-frames.ts'
@@ -22,7 +22,7 @@ export class HookOutput {
     }
   }
 
-  /** One line. */
+  /** The kept output as a single line. */
   get text(): string {
     return this.#text
       .slice(-SHOWN_CHARACTERS)

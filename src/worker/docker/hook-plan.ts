@@ -1,5 +1,5 @@
-// All that is needed to run a task's hooks. It is made with the task's container, because secrets may be gone later: managers take those of
-// drivers back, and a restarted swarmd has none.
+// Everything needed to run a task's hooks. The plan is built together with the task's container, because secrets may be gone later:
+// managers withdraw those that come from a driver, and a restarted swarmd has none.
 
 import { stepContainer } from '../../api/hooks/step-container.ts'
 import { type CommandHook, commandHooks, replicaSteps } from '../../api/hooks/task-hooks.ts'
@@ -11,7 +11,7 @@ import { expandContainerSpec } from './expand-spec.ts'
 import { secretVariables } from './task-files.ts'
 import type { ContainerNetworks } from './task-networks.ts'
 
-/** The container of a step names its node in this label and not in NODE_ID_LABEL, so that it is not taken for the task's container. */
+/** A step's container has the node id in this label, not in NODE_ID_LABEL, so that it is not mistaken for the task's container. */
 export const STEP_NODE_LABEL = 'io.swarmctl.pre-start-node'
 
 export interface PlannedStep {
@@ -19,7 +19,7 @@ export interface PlannedStep {
   readonly timeoutMs: number
   readonly name: string
   readonly body: ContainerBody
-  /** the networks that an older engine takes only after it has created the container */
+  /** networks to connect after the container is created, since older engines accept only one at creation */
   readonly laterEndpoints: ContainerNetworks['endpoints']
 }
 
@@ -31,10 +31,7 @@ export interface HookPlan {
   readonly hidden: readonly string[]
 }
 
-/**
- * @param options those of the task's own container
- * @throws {CodedError} TASK_FAILED if the container of a step is invalid
- */
+/** @param options the options of the task's own container @throws {CodedError} TASK_FAILED if the container of a step is invalid */
 export function hookPlan(
   resolved: ResolvedTask,
   options: ContainerBodyOptions,
@@ -42,11 +39,11 @@ export function hookPlan(
 ): HookPlan {
   const { task } = resolved
   const { networks } = options
-  // The ports of the node are for the task's own container.
+  // A step publishes no ports: they belong to the task's own container.
   const withoutPorts = { ...resolved, task: { ...task, endpoint: undefined } }
   const steps = replicaSteps(task.serviceLabels).map((step): PlannedStep => {
     const stepSpec = expandContainerSpec(resolved, stepContainer(task.spec.ContainerSpec ?? {}, step))
-    // A proxy that reads the labels of containers must not send requests to a step.
+    // No labels: a proxy that routes by container labels must not send requests to a step.
     const spec = { ...stepSpec, Labels: {}, TTY: false, OpenStdin: false }
     const body = containerBody(withoutPorts, {
       ...options,

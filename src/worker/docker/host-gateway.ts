@@ -10,7 +10,6 @@ import type { EngineClient } from './engine-client.ts'
 
 const HOST_GATEWAY = 'host-gateway'
 
-/** The fields that are read from GET /networks/bridge. */
 export class HostGateway {
   readonly #engine: EngineClient
   #told: readonly string[] | undefined
@@ -25,7 +24,7 @@ export class HostGateway {
    */
   async addresses(): Promise<readonly string[]> {
     if (this.#told) return this.#told
-    // There is none if dockerd runs with --bridge=none.
+    // The engine has no default bridge if dockerd runs with --bridge=none.
     const bridge = await this.#engine.docker().getNetwork('bridge').inspect().catch(unlessGone)
     // Some engines list the gateway only after a restart. Until then, use the first address of the subnet.
     return (bridge?.IPAM?.Config ?? []).flatMap(({ Subnet = '', Gateway }) => Gateway || firstAddress(Subnet) || [])

@@ -10,10 +10,10 @@ import type { MissingImage } from '../executor.ts'
 import type { ImagePuller } from './image-puller.ts'
 import type { PullStall } from './pull-watch.ts'
 
-/** `name` is the one by which the engine has the image. */
+/** `name`: the name under which the engine has the image. */
 export type FetchedImage = { readonly kind: 'present'; readonly name: string } | MissingImage
 
-/** Asks for the image from another node. It resolves with the reason if that fails, and with '' otherwise. */
+/** Asks for the image from another node. Resolves with '' on success, and otherwise with the reason. */
 export type AskPeers = (isRegistryDown: boolean) => Promise<string>
 
 type PullEnd = { readonly kind: 'done' } | MissingImage
@@ -43,7 +43,7 @@ export class ImageFetcher {
       const stall = resolvable<PullStall>()
       const pull = this.#pull(wanted, over.signal, stall.resolve)
       const first = await Promise.race([pull, stall.promise])
-      // A registry that has begun to send a tag has a newer image than the engine.
+      // After a stall, look elsewhere. But if the pull has begun and the engine has the tag, that image is outdated, so keep waiting.
       if ('hasBegun' in first && !(first.hasBegun && (await this.#puller.has(image, signal)))) {
         const found = await this.#after(UNANSWERED, wanted, askPeers, signal)
         if (found.kind === 'present') return found
@@ -77,7 +77,7 @@ export class ImageFetcher {
     if (own) return own
     const isRegistryDown = end.kind === 'missing' && !end.isRefused
     const problems = end.kind === 'missing' ? [end.problem] : []
-    // An earlier copy of a tag comes last, because the service may run a newer image by now.
+    // Ask other nodes before using an earlier copy of the tag, because the service may run a newer image by now.
     if (askPeers && (isRegistryDown || comesFromPeers(image, policy))) problems.push(await askPeers(isRegistryDown))
     const found = await this.#find(isRegistryDown ? [image, copyName(serviceId, image)] : [image], signal)
     const problem = problems.filter((text) => text !== '').join('; ')

@@ -1,5 +1,5 @@
-// A task sees the client's own address on a published port, so its reply follows the container's routes. If another network, such as a
-// macvlan, has the default gateway or the client's subnet, the reply would never reach the ingress network. A rule by source leads it there.
+// Routes replies on published ports back through the ingress network, with a source-based rule. A task sees the client's real address. So
+// if another network, such as a macvlan, has the default route or the client's subnet, the reply would leave through that network.
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -25,7 +25,7 @@ export interface RoutedEndpoint {
 /** Both the number of the routing table and the priority of the rule. */
 const TABLE = '7946'
 
-/** Arguments of `ip`; none if the container has no other egress than the ingress network, or is not on it. */
+/** Arguments for each call of `ip`. Empty if the container is not on the ingress network, or has no other gateway. */
 export function replyCommands({ Networks }: RoutedNetworks): readonly (readonly string[])[] {
   const endpoints = Object.values(Networks ?? {})
   const ingress = endpoints.find(({ DriverOpts }) => DriverOpts?.[ENDPOINT_REPLIES_KEY])
@@ -39,7 +39,7 @@ export function replyCommands({ Networks }: RoutedNetworks): readonly (readonly 
   const commands = bySource('-4', IPAddress, gateway)
   if (!ownV6) return commands
   const gatewayV6 = formatAddress({ family: 6, value: ownV6.value - distance })
-  // A route in the main table follows a move of the IPv6 prefix, but must not compete with another network's.
+  // A route in the main table is updated when the IPv6 prefix changes. Use it unless another network has an IPv6 gateway.
   if (endpoints.some(({ IPv6Gateway }) => IPv6Gateway))
     return [...commands, ...bySource('-6', GlobalIPv6Address, gatewayV6)]
   return [...commands, ['-6', 'route', 'replace', 'default', 'via', gatewayV6]]

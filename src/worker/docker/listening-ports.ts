@@ -1,5 +1,5 @@
-// Finds the TCP ports on which a container's program takes connections from outside. It reads the kernel's socket table, so the program
-// sees nothing of it.
+// Finds the TCP ports on which a container accepts connections from outside. It reads the kernel's socket table instead of connecting, so
+// the program does not notice.
 
 import { createReadStream, existsSync, readFileSync } from 'node:fs'
 import { readdir, readFile, readlink } from 'node:fs/promises'
@@ -49,8 +49,8 @@ export function socketCount({ pid }: Pick<ObservedContainer, 'pid'>, proc = '/pr
 }
 
 /**
- * To print a table, even an empty one, the kernel searches the connections of the whole machine, which takes milliseconds. Its count
- * costs less than a trip through the thread pool. NaN if the file has no count.
+ * Reads the number of sockets; NaN if the file has none. This avoids reading an empty table, for which the kernel takes milliseconds to
+ * search all connections of the machine. It is synchronous, because the thread pool would cost more than the read.
  */
 function socketsIn(proc: string, pid: number, table: Table): number {
   const counts = `${proc}/${pid}/net/${table === 'tcp' ? 'sockstat' : 'sockstat6'}`
@@ -73,12 +73,12 @@ async function listeners(proc: string, pid: number, table: Table): Promise<reado
   return found
 }
 
-/** The table of such a container has the sockets of the whole machine. */
+/** On the host network, the container's socket table lists the sockets of the whole machine. */
 async function isOnHostNetwork(proc: string, pid: number): Promise<boolean> {
   return (await readlink(`${proc}/${pid}/ns/net`)) === (await readlink('/proc/self/ns/net'))
 }
 
-/** What the process and its descendants have open. Any of them may end meanwhile. */
+/** Targets of the open file descriptors of the process and its descendants. Any of these processes may exit meanwhile. */
 async function descriptorsOf(proc: string, pid: number): Promise<ReadonlySet<string>> {
   const targets = new Set<string>()
   const pids = [String(pid)]

@@ -1,6 +1,6 @@
-// Each cluster network has a part on this node: a network of the Docker Engine. This file creates the part for the
-// first container that needs it. It removes the part some time after the last container has left, because the next
-// container often follows soon. `hold` keeps a part from being removed between a container's creation and its start.
+// Manages the engine networks that represent cluster networks on this node; each is called the "part" of its cluster network. A part is
+// created for the first container that needs it, and removed some time after the last has left, since another often follows soon. `hold`
+// keeps a part from being removed between a container's creation and its start.
 
 import { isDeepStrictEqual } from 'node:util'
 import type Docker from 'dockerode'
@@ -26,7 +26,6 @@ interface InspectedContainer extends NamedContainer {
   }
 }
 
-/** The fields that are read from GET /networks and GET /networks/{id}. */
 /** The fields that are read from GET /containers/json. */
 interface ListedContainer {
   readonly State: string
@@ -88,7 +87,7 @@ export class LocalNetworks {
     for (const [id, holders] of this.#holders) {
       if (!holders.delete(holder) || holders.size > 0) continue
       this.#holders.delete(id)
-      // `docker system prune` removes networks without containers.
+      // Check the network again at its next use: `docker system prune` removes networks without containers.
       this.#ready.delete(id)
       freed = true
     }
@@ -162,7 +161,7 @@ export class LocalNetworks {
     await restoreOwnName(container, endpoints.flatMap((one) => [one.IPAddress, one.GlobalIPv6Address]).filter(Boolean))
   }
 
-  /** @param left gets the ids of the disconnected containers */
+  /** @param left the ids of the disconnected containers are added to this set */
   async #vacate(id: string, left: Set<string>): Promise<void> {
     const network = this.#engine.docker().getNetwork(id)
     const { Containers } = await network.inspect()
@@ -223,8 +222,8 @@ export class LocalNetworks {
   async #make(network: LocalNetwork): Promise<string> {
     const { id, name } = network
     const [holder] = (await this.#ours()).filter(({ Name }) => Name === name)
-    // The name may still belong to the part of a removed cluster network, because a task used that part or this node
-    // was away. The new part replaces it, unless containers of the removed network are still stopping.
+    // The name may still belong to the part of a removed cluster network, if a task still used that part or this node was down. The new
+    // part replaces it, unless containers of the removed network are still stopping.
     if (holder) await this.#removeUnused(holder.Id)
     if (await this.#create(network, name)) return name
     const beside = partNameBeside(name, id)
@@ -285,7 +284,7 @@ export class LocalNetworks {
   }
 }
 
-/** Engine 28 connects a container to no network unless its first one exists, even if the container has left that one. */
+/** Includes the container's first network even after it has left it: without that network, Engine 28 cannot connect the container. */
 function neededNetworks({ NetworkSettings, HostConfig }: ListedContainer): readonly string[] {
   const names = Object.keys(NetworkSettings?.Networks ?? {})
   return names.length > 0 ? [...names, HostConfig?.NetworkMode ?? ''] : []

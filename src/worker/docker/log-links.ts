@@ -1,5 +1,5 @@
-// Saves the log of a container that somebody else removes: `docker rm -f` leaves no time to read it, and swarmd may be stopped. A hard link
-// to the file of the driver json-file costs no space and no work while the task runs. It needs the engine's data on the same file system.
+// Preserves a container's log in case somebody else removes the container: `docker rm -f` leaves no time to read it, and swarmd may be
+// stopped. A hard link to the json-file log costs nothing while the task runs. The engine's data must be on the same file system.
 
 import { createReadStream } from 'node:fs'
 import { link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
@@ -16,12 +16,12 @@ import type { ObservedContainer } from '../executor.ts'
 import type { EngineClient } from './engine-client.ts'
 import { lines } from './lines.ts'
 
-/** The file beside a link. */
+/** Content of the JSON file that is stored beside each hard link. */
 interface Note {
   readonly format: 1
   readonly origin: LogOrigin
   readonly path: string
-  /** The engine goes on in a new file at this size. undefined: never. */
+  /** The engine rotates the log file at this size. undefined: never. */
   readonly fullBytes?: number | undefined
 }
 
@@ -32,7 +32,7 @@ interface JsonLine {
   readonly attrs?: Readonly<Record<string, string>>
 }
 
-/** Of a file without rotation, only this much of the end is read. */
+/** At most this much is read from the end of a file, since a log without rotation can have any size. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 
 export class LogLinks implements LogSafeguards {
@@ -40,7 +40,7 @@ export class LogLinks implements LogSafeguards {
   readonly #folder: string
   readonly #log: Log
   #notes: Promise<Map<string, Note>> | undefined
-  /** tasks whose logs cannot be linked, which saves a request each time */
+  /** tasks whose logs cannot be linked, remembered to avoid further requests to the engine */
   readonly #unfit = new Set<string>()
 
   constructor(options: { readonly engine: EngineClient; readonly folder: string; readonly log: Log }) {
@@ -58,7 +58,7 @@ export class LogLinks implements LogSafeguards {
       const known = notes.get(taskId)
       if (known && (await stat(path)).ino === (await stat(known.path)).ino) return
       const note = known ?? noteOf(await this.#inspect(container, signal), origin)
-      // Engine 20.10 takes the renaming of any link for a rotation, and its followers then wait for the new file for ever.
+      // No rename here: Engine 20.10 would mistake it for a log rotation, and `docker logs -f` would wait forever for a new file.
       await rm(path, { force: true })
       await link(note.path, path)
       notes.set(taskId, note)
@@ -118,7 +118,7 @@ export class LogLinks implements LogSafeguards {
   }
 }
 
-/** Removes every file that is not part of a link with a whole note. */
+/** Reads all notes. Deletes every file that does not belong to a link with a valid note. */
 async function readNotes(folder: string): Promise<Map<string, Note>> {
   await mkdir(folder, { recursive: true, mode: 0o700 })
   const names = new Set(await readdir(folder))
@@ -160,16 +160,16 @@ function parsed<T>(json: string): T | undefined {
   }
 }
 
-/** What the keeper needs of an engine beside the executor's logs. */
+/** What LogKeeper needs from the engine besides the executor's `logs`. */
 export interface LogSafeguards {
-  /** Holds on to the log of a running container, in case somebody else removes the container. Never throws. */
+  /** Preserves the log of a running container, in case somebody else removes the container. Never throws. */
   hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void>
-  /** the tasks whose logs are held, also by an earlier process */
+  /** The tasks whose logs are held, including those held by an earlier process. */
   held(): Promise<readonly LogOrigin[]>
-  /** The held log in frames, with timestamps and details; nothing if it is not the end of the log. */
+  /** The held log as frames, with timestamps and details. Yields nothing if the engine has since rotated the file. */
   read(taskId: string): AsyncIterable<Uint8Array>
   release(taskId: string): Promise<void>
-  /** What the container says about its task. */
+  /** Reads the task's identity from the container's labels. */
   originOf(container: ObservedContainer, signal: AbortSignal): Promise<LogOrigin>
 }
 

@@ -1,4 +1,4 @@
-// Bounds the logs of tasks for which nobody has chosen a bound. The engine's default driver, json-file, has none and fills the disk.
+// Limits the size of task logs that have no configured limit. The engine's default driver, json-file, would fill the disk.
 
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
@@ -9,15 +9,15 @@ export const ROTATION: Readonly<Record<string, string>> = { 'max-size': '20m', '
 export type LogDriverOptions = Readonly<Record<string, string>>
 
 /**
- * The options that the engine gives to json-file by its configuration. No request tells them, but a container shows them, so this creates
- * one that is never started.
+ * The options for json-file from the engine's configuration. The API shows them only on a container, so this creates a temporary container
+ * that is never started.
  * @throws {CodedError} the errors of EngineClient
  */
 export async function engineLogOptions(engine: EngineClient, nodeId: string, image: string): Promise<LogDriverOptions> {
   const name = `swarmd-log-options-${nodeId}`
   const container = engine.docker().getContainer(name)
   const remove = () => container.remove({ v: true }).catch(unlessGone)
-  // A crash may have left it.
+  // A crash may have left this container behind.
   await remove()
   const body = { Image: image, Entrypoint: ['true'], HostConfig: { NetworkMode: 'none' } }
   await engine.docker().createContainer({ ...body, name })

@@ -71,7 +71,7 @@ export class NetworkFiles {
     if (gateway && !isDeepStrictEqual(gateway, hosts.gateway)) await hosts.write(gateway)
   }
 
-  /** Call this after `started`. It appends, because the container may have changed the file. @param endpoints by name of the network */
+  /** Call this after `started`. Appends, because the container may have changed the file. @param endpoints by network name */
   async addOwnAddresses(taskId: string, endpoints: Readonly<Record<string, RoutedEndpoint>>): Promise<void> {
     const late = this.#late.get(taskId)
     if (!late) return

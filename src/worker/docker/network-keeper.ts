@@ -1,5 +1,5 @@
-// Brings back the networks that the engine's own `network prune` has removed: `docker_gwbridge`, and those of stranded containers
-// (stranded.ts). Nothing but a running container keeps a network from a prune.
+// Recreates networks that the engine's own `network prune` has removed: `docker_gwbridge`, and those of stopped containers (see
+// stranded.ts). Only a running container protects a network from a prune.
 
 import type Docker from 'dockerode'
 import type { Network, Task } from '../../api/objects.ts'
@@ -49,7 +49,7 @@ interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettin
 }
 
 const LOOK_MS = 60_000
-/** Delay after an error, and after an event that may be one of many. */
+/** Delay after an error, and after an event, so that a burst of events causes one check. */
 const SOON_MS = 3000
 const EVENTS: EventFilters = { type: ['network'], event: ['prune', 'destroy', 'disconnect'] }
 
@@ -60,7 +60,7 @@ export class NetworkKeeper {
   #signal: AbortSignal | undefined
   #soon = new AbortController()
   #now = new AbortController()
-  /** the problems of the last look at all containers, which the log already has */
+  /** problems that the last check of all containers has logged, so that they are not logged again */
   #told: ReadonlySet<string> = new Set()
 
   constructor(options: NetworkKeeperOptions) {
@@ -83,7 +83,7 @@ export class NetworkKeeper {
     engine.close()
   }
 
-  /** Call this before a container starts. Never throws: the engine says what is still missing. */
+  /** Call this before a container starts. Never throws: if a network is still missing, the engine's start reports it. */
   async prepare(containerId: string): Promise<void> {
     if (this.#signal && this.#options.agent.attachments().length > 0) await this.#look(containerId, this.#signal)
   }
@@ -149,7 +149,7 @@ export class NetworkKeeper {
     return isDone
   }
 
-  /** False while the container waits for its restart: the engine then takes it for running, and cannot connect it. */
+  /** Returns false while the container waits for its restart: the engine then counts it as running, and cannot connect it. */
   async #restore(
     id: string,
     attachments: readonly Task[],
@@ -183,7 +183,7 @@ export class NetworkKeeper {
     return true
   }
 
-  /** The engine replaces the settings of a lost network in one step, so the container never lacks its address. */
+  /** `connect` replaces the container's settings for the lost network in one step, so the container always keeps its address. */
   async #reconnect(container: InspectedContainer, lostName: string, partName: string): Promise<void> {
     const { Id: Container, NetworkSettings, HostConfig, Config } = container
     const { NetworkID, IPAMConfig, Links, Aliases, DriverOpts, GwPriority } =

@@ -1,4 +1,4 @@
-// The settings with which a node creates its part of a node-local network (api/node-local-network.ts).
+// Settings of the engine network that a node creates for a node-local network (api/node-local-network.ts).
 
 import type Docker from 'dockerode'
 import { isNodeLocal } from '../../api/node-local-network.ts'
@@ -15,7 +15,7 @@ export interface NodeLocalSettings {
   readonly configFrom: string
 }
 
-/** The wanted state of the part; undefined for an overlay. As in Docker, the network's own subnets and options are left out. */
+/** The wanted engine network; undefined for an overlay. As in Docker, the cluster network's subnets and options are left out. */
 export function nodeLocalPart(network: Network | undefined) {
   if (!network || !isNodeLocal(network)) return undefined
   const { Name: name = '', DriverConfiguration, Internal, EnableIPv6, ConfigFrom } = network.spec
@@ -34,8 +34,8 @@ type Configuration = Pick<Docker.NetworkCreateOptions, 'IPAM' | 'Options' | 'Ena
 }
 
 /**
- * Fields for POST /networks/create. The configuration is copied, because an engine takes no labels beside `ConfigFrom`, and a part is
- * known by its label. Calls for the same configuration network must not overlap.
+ * Fields for POST /networks/create. The configuration is copied, because the engine accepts no labels together with `ConfigFrom`, and we
+ * recognise our networks by a label. Calls for the same configuration network must not overlap.
  * @throws {CodedError} TASK_FAILED if this node lacks the configuration network; the errors of EngineClient
  */
 export async function nodeLocalFields(
@@ -49,12 +49,12 @@ export async function nodeLocalFields(
   return { ...own, ...configuration, IPAM }
 }
 
-/** Engine 29 shows only subnets that it has allocated, and so none of a configuration network. A short-lived network reveals them. */
+/** Engine 29 shows only allocated subnets, so it shows none for a configuration network. A temporary network reveals them. */
 async function appliedIpam(engine: EngineClient, configFrom: string, own: object): Promise<Configuration['IPAM']> {
   const Name = `swarmd-reads-${configFrom}`
   const network = engine.docker().getNetwork(encodeURIComponent(Name))
   const remove = () => network.remove().catch(unlessGone)
-  // A process that was killed here has left the network, which holds the subnets.
+  // A killed process may have left this network behind, which would block the subnets.
   await remove()
   try {
     const body = { ...own, Name, ConfigFrom: { Network: configFrom } }

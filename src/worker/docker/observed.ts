@@ -10,7 +10,7 @@ import { NETWORK_COUNT_LABEL, PRE_STOP_MARK, TASK_ID_LABEL } from './container-b
 import type { RoutedNetworks } from './ingress-replies.ts'
 
 const DEFAULT_HEALTH_RETRIES = 3
-/** The engine tells a timeout only in this text. Newer engines add what the check has printed so far. */
+/** The engine reports a health check's timeout only in this text. Newer engines append the check's output so far. */
 const TIMED_OUT = /^Health check exceeded timeout \(([^)]+)\)(?:: )?/
 
 /** The fields that are read from GET /containers/{id}/json. */
@@ -45,7 +45,7 @@ export interface InspectedContainer {
   }
 }
 
-/** @param memory knows more about kills for memory than the engine */
+/** @param memory has more details on OOM kills than the engine */
 export function observed(container: InspectedContainer, memory?: Pick<MemoryWatch, 'killIn'>): ObservedContainer {
   const { State: state } = container
   const tcp = Object.keys(container.Config.ExposedPorts ?? {}).filter((key) => /^\d+(\/tcp)?$/.test(key))
@@ -99,7 +99,7 @@ function stateOf(status: string): ObservedContainer['state'] {
 
 function healthOf({ State, Config }: InspectedContainer): ObservedContainer['health'] {
   const { Status: status, FailingStreak = Infinity, Log } = State.Health ?? {}
-  // The engine calls a container unhealthy from a pause until its next check, and copies of volumes pause containers.
+  // After a pause, the engine reports `unhealthy` until the next check. Ignore that, since copying a volume pauses its containers.
   if (status === 'unhealthy' && FailingStreak < (Config.Healthcheck?.Retries || DEFAULT_HEALTH_RETRIES)) {
     return Log?.some(({ ExitCode }) => ExitCode === 0) ? 'healthy' : 'starting'
   }

@@ -1,9 +1,9 @@
-// Tells a registry that has refused an image from one that has failed. An engine passes the registry's answer on only as text, so this is
-// the one place that reads it.
+// Distinguishes a registry that refused an image from a registry that failed. The engine passes the registry's answer on only as text, and
+// all parsing of that text is in this file.
 
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 
-/** How registries, and engines with either image store, word a refused login and an unknown image. */
+/** Messages for a refused login and for an unknown image, from registries and from engines with either image store. */
 const REFUSED_LOGIN =
   /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden|\b(?:HTTP|status(?: code)?:?) 40[13]\b/i
 const UNKNOWN_IMAGE =
@@ -16,13 +16,13 @@ export function isPullRefusal(image: string, message: string, status: unknown): 
   return REFUSING_STATUS.has(status) || REFUSED_LOGIN.test(words) || UNKNOWN_IMAGE.test(words)
 }
 
-/** The error of a task whose image is missing. After a refused login, the image may well exist. */
+/** The error of a task whose image is missing. After a refused login it does not say "No such image", since the image may exist. */
 export function missingImageText(image: string, problem: string): string {
   if (problem === '') return `No such image: ${image}`
   return `${problem} (${REFUSED_LOGIN.test(withoutName(image, problem)) ? 'image' : 'No such image'}: ${image})`
 }
 
-/** The text repeats the image's name, which may contain any word. */
+/** Removes the image's name from the message, since the name could match one of the patterns. */
 function withoutName(image: string, message: string): string {
   const last = repositoryOfImage(image).split('/').at(-1) ?? ''
   return message

@@ -7,7 +7,7 @@ export interface PullStall {
   readonly hasBegun: boolean
 }
 
-/** Without progress for this long, a pull is stalled. It goes on, because a caching registry can be that slow and still deliver. */
+/** Without progress for this long, a pull counts as stalled. It is not aborted, because a caching registry can be that slow. */
 export const STALL_MS = 20_000
 /** Without progress for this long, a pull fails: before the registry's first answer, and after it. */
 export const PULL_TIMEOUT_MS = { unanswered: 120_000, begun: 600_000 } as const
@@ -15,7 +15,7 @@ export const PULL_TIMEOUT_MS = { unanswered: 120_000, begun: 600_000 } as const
 export class PullWatch {
   readonly #clock: Clock
   readonly #onTimeout: (afterMs: number) => void
-  /** the last line of each layer, because containerd's store repeats it while nothing happens */
+  /** the last progress line of each layer; containerd's image store repeats a line while there is no progress */
   readonly #lines = new Map<string, string>()
   #timers: readonly Timer[] = []
   #onStall: (stall: PullStall) => void = () => {}
@@ -31,12 +31,12 @@ export class PullWatch {
     this.#wait(true)
   }
 
-  /** @param line of the engine's answer */
+  /** @param line a progress line from the engine */
   heard(line: string): void {
     const layer = /"id":"([^"]*)"/.exec(line)?.[1] ?? ''
     if (this.#lines.get(layer) === line) return
     this.#lines.set(layer, line)
-    // Some engines unpack a large layer in silence.
+    // Some engines report no progress while they unpack a large layer, so that is no stall.
     this.#wait(!line.includes('"status":"Extracting"'))
   }
 

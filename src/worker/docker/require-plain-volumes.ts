@@ -1,4 +1,4 @@
-// The engine mounts an existing volume with the options that it was created with, whatever the mount says.
+// Checks a task's existing volumes: the engine mounts a volume with the options from its creation, whatever the mount says.
 
 import { storageOf } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
@@ -9,11 +9,11 @@ import type { EngineClient } from './engine-client.ts'
 
 /**
  * @param expanded the task's spec with its templates expanded
- * @throws {CodedError} TASK_FAILED if a volume that a deployer has named is more than a directory of the engine
+ * @throws {CodedError} TASK_FAILED if a volume that a user with the role deployer has named exists with a driver or options
  */
 export async function requirePlainVolumes(engine: EngineClient, task: Task, expanded: ContainerSpec): Promise<void> {
   for (const [at, { Source = '', VolumeOptions }] of (task.spec.ContainerSpec?.Mounts ?? []).entries()) {
-    // Only an admin can have given the mount options.
+    // A mount that has a driver or options itself is allowed, since only an admin can have set them.
     if (!task.plainVolumes?.includes(Source) || storageOf(VolumeOptions?.DriverConfig) !== 'plain') continue
     const name = expanded.Mounts?.[at]?.Source ?? ''
     if (await hasOptions(engine, name))

@@ -1,4 +1,4 @@
-// Gives each task of a service with a role a socket of its own, so that the API knows who connects.
+// Gives each task of a service with an RBAC role its own Docker socket, so that the API can identify the caller.
 
 import { execFile } from 'node:child_process'
 import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises'
@@ -16,7 +16,7 @@ import { TaskSocket } from './task-socket.ts'
 
 const run = promisify(execFile)
 
-/** Tells the next swarmd whose socket it serves, before any manager has answered. */
+/** Names the socket's service, so that a restarted swarmd can serve the socket before any manager has answered. */
 const SERVICE_FILE = 'service.json'
 
 type Service = Pick<Task, 'serviceId' | 'serviceName'>
@@ -46,13 +46,10 @@ export class RoleSockets {
     this.#root = join(options.execRoot, 'role-sockets')
   }
 
-  /**
-   * @param spec with expanded templates
-   * @throws {CodedError} TASK_FAILED if another mount leads to a socket without the role
-   */
+  /** @param spec with expanded templates @throws {CodedError} TASK_FAILED if another mount would expose a socket that bypasses the role */
   async source({ id, serviceId, serviceName }: Task, spec: ContainerSpec): Promise<SocketSource> {
     await this.#refuseBypass(spec)
-    // Any user of a container may open its socket, so other users of the node must not reach it.
+    // The socket is open to every user in the container, so this directory must keep the node's other users out.
     await mkdir(this.#root, { recursive: true, mode: 0o700 })
     await mkdir(join(this.#root, id), { recursive: true })
     const service: Service = { serviceId, serviceName }
@@ -110,7 +107,7 @@ export class RoleSockets {
     return served.socket
   }
 
-  /** The managers have checked the usual paths, but only the node knows its links and where its sockets are. */
+  /** The managers have checked the usual paths, but only the node knows its symbolic links and the paths of its sockets. */
   async #refuseBypass({ Mounts = [] }: ContainerSpec): Promise<void> {
     const resolved = (path: string): Promise<string> => realpath(path).catch(() => path)
     const guarded = await Promise.all([this.#options.execRoot, ...this.#options.adminSockets].map(resolved))

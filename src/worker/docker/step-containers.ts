@@ -27,7 +27,7 @@ export async function runStep(run: HookRun, step: PlannedStep): Promise<number> 
   return (await container.wait()).StatusCode
 }
 
-/** No signal aborts these requests, because the container could then appear after it was removed. */
+/** These requests cannot be aborted: an aborted creation could still complete after the container's removal. */
 async function start({ engine, containerId }: HookRun, { name, body, laterEndpoints }: PlannedStep): Promise<void> {
   // The step has the task's addresses and hosts file, so it needs the task's host name too.
   const named = body.NetworkingConfig ? { Hostname: containerId.slice(0, HOSTNAME_LENGTH), ...body } : body
@@ -46,7 +46,7 @@ export async function readStepOutput({ engine, output }: HookRun, { name }: Plan
     .catch(() => {})
 }
 
-/** Kills the step if it runs. The engine keeps the volumes that the task's container has too. */
+/** Kills the step if it runs. Volumes that the task's container also uses are kept. */
 export async function removeStep(engine: EngineClient, nameOrId: string): Promise<void> {
   await engine.docker().getContainer(nameOrId).remove({ v: true, force: true }).catch(unlessGone)
 }
@@ -58,7 +58,7 @@ export async function listSteps(
 ): Promise<readonly StepContainer[]> {
   const filters = { label: [`${STEP_NODE_LABEL}=${nodeId}`] }
   const listed = await engine.docker(signal).listContainers({ all: true, filters })
-  // An image can give any container the label of a step, but it cannot take a task's container its node.
+  // An image can set the step label on any container, but it cannot clear NODE_ID_LABEL on a task's container.
   return listed
     .filter(({ Labels }) => Labels[NODE_ID_LABEL] === '')
     .map(({ Id, Labels }) => ({ containerId: Id, taskId: Labels[TASK_ID_LABEL] ?? '' }))

@@ -1,5 +1,5 @@
-// A plain container that does not run is stranded when the engine has removed one of its networks, as `network prune` does. It
-// remembers the network by the engine's id, so a new network of the same name does not help until it is connected again.
+// A stopped plain container is "stranded" when the engine has removed one of its networks, as `network prune` does. The container refers to
+// the network by id, so a new network of the same name does not help until the container is connected again.
 
 import type { Network, Task } from '../../api/objects.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
@@ -24,8 +24,8 @@ export function lostNetworks(
 }
 
 /**
- * Whether the managers have made the attachment for this container. Its address proves nothing: a later network of the same name may
- * have given it to another one.
+ * Whether the managers have made the attachment for this container. The address cannot show that: a later network of the same name may have
+ * given it to another container.
  * @param names as in GET /containers/json
  */
 export function belongsTo({ spec, attachments }: Task, id: string, names: readonly string[]): boolean {
@@ -37,8 +37,8 @@ export function belongsTo({ spec, attachments }: Task, id: string, names: readon
 }
 
 /**
- * What brings a lost network back; undefined if it is the user's own, or if the cluster has removed it.
- * @param attachments those of the container
+ * What is needed to recreate a lost network; undefined if the user created it on the engine, or if the cluster has removed it.
+ * @param attachments the container's attachments
  * @param networks by id
  */
 export function networkNeedsFor(
@@ -57,7 +57,7 @@ export function networkNeedsFor(
   return attachment && { ...common, attachments: [attachment], others: ['bridge'] }
 }
 
-/** Whether a lost network has ended the container's restart policy: the engine gives up after a start that fails. */
+/** Whether the engine has stopped restarting the container because of a lost network: it gives up after a failed start. */
 export function missesRestart(error: string, restartPolicy: string): boolean {
   return /network \S+ not found/.test(error) && restartPolicy !== '' && restartPolicy !== 'no'
 }

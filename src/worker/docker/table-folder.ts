@@ -1,4 +1,4 @@
-// The worker's files for one proxy: the table, which the container can only read, and what a restarted worker must know.
+// The worker's files for one proxy: the routing table, mounted read-only in the container, and state for a restarted worker.
 
 import {
   chmodSync,
@@ -25,7 +25,7 @@ const TABLE = 'table'
 const SECRET = 'table-secret'
 const NOTE = 'loaded'
 const SCRATCH = 'table-scratch'
-/** A request may be on its way to a linked entry when the last link to it goes. */
+/** How long unused files in `links/` are kept: a request may have just read a link to such a file. */
 const LINGER_MS = 60_000
 
 export async function tableMount(
@@ -40,7 +40,7 @@ export async function tableMount(
   return { source, target: TABLE_FOLDER }
 }
 
-/** The files are in memory, so the calls do not block. None creates the task's folder again after its removal. */
+/** The files are on tmpfs, so synchronous calls do not block. No method recreates the task's folder after its removal. */
 export class TableFolder {
   readonly #folder: string
   readonly #clock: Clock
@@ -58,7 +58,7 @@ export class TableFolder {
     return this.#read(SECRET)
   }
 
-  /** A text that outlasts the worker's process. */
+  /** A text that survives a restart of the worker. */
   get note(): string | undefined {
     return this.#read(NOTE)
   }
@@ -117,7 +117,7 @@ export class TableFolder {
     chmodSync(this.#inTable(folder), 0o755)
   }
 
-  /** The container's root may be another user of the host. Others cannot enter the task's folder. */
+  /** Files are world-readable, since the container's root may be another host user. The task's folder keeps other users out. */
   #put(target: string, content: string): void {
     const scratch = join(this.#folder, SCRATCH)
     writeFileSync(scratch, content)

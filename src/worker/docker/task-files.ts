@@ -108,7 +108,7 @@ export class TaskFiles {
     await mkdir(this.#root, { recursive: true, mode: 0o700 })
     // The directory may already be in memory: execRoot is often on tmpfs (/run), or an earlier process has mounted this one.
     if (MEMORY_FILE_SYSTEMS.has((await statfs(this.#root)).type)) return
-    // Containers see the source of the mount, and Docker's is `tmpfs`.
+    // The source is named `tmpfs` as in Docker, because containers can see it.
     await run('mount', ['-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev', 'tmpfs', this.#root])
   }
 }

@@ -64,7 +64,7 @@ export interface ContainerNetworks {
   readonly nameServer: string | undefined
   /** addresses that /etc/hosts gives for the container's own host name */
   readonly addresses: readonly string[]
-  /** networks whose addresses follow `addresses` when the engine has chosen them, at the container's start */
+  /** networks on which the engine chooses addresses at the container's start; these are then added to /etc/hosts too */
   readonly lateNetworks?: readonly string[]
   /** host-mode ports that the data plane publishes, not the engine */
   readonly ports: readonly HostModePort[]
@@ -151,7 +151,7 @@ export function networksFor(needs: NetworkNeeds, facts: DataPlaneFacts): Contain
       name,
       withOptions(settings, optionsOf.get(name) ?? {}),
     ]),
-    // Without an overlay, the data plane is out of reach, and the engine resolves names.
+    // Without an overlay, the container cannot reach the data plane, so the engine resolves names.
     nameServer: attachments.length > 0 ? rest.nameServer : undefined,
   }
 }
@@ -187,7 +187,7 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
   const overlays = places.filter(({ network }) => !network.spec.Ingress)
   const hasOwnLink = overlays.length > 0 || nodeLocal.length > 0
-  // Older engines number the links in this order, so that the own name resolves to `eth0`.
+  // Older engines number the links in this order, so that the container's host name resolves to the address of `eth0`.
   const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
   const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {

@@ -16,7 +16,7 @@ const run = promisify(execFile)
 const MOUNT_POINT_FIELD = 4
 
 export interface TaskSocketOptions {
-  /** for this socket alone; the engine must see it at the same path */
+  /** a directory used only for this socket; the engine must see it at the same path */
   readonly directory: string
   /** Serves the Docker API on a unix socket. */
   readonly listen: (path: string) => Promise<void>

@@ -1,11 +1,11 @@
-// When Engine 20.10 rotates a log file, it may send a follower the new file twice. A repeat begins with a line that is older than the one
-// before it, and that has been sent already. An older line alone proves nothing, because the clock may have been set back. Neither does an
-// equal line: the parts of a long line share a timestamp.
+// Drops repeated log lines: when Engine 20.10 rotates a log file, it may send the new file twice. A repeat starts with a line that is older
+// than the previous line and was already sent. Both conditions are needed: the clock may have been set back, and the parts of a long line
+// share a timestamp and may be equal.
 
 import { crc32 } from 'node:zlib'
 import { type Frame, framesOf, isLine, joinFrames } from '../../api/logs/log-frames.ts'
 
-/** A fingerprint takes 8 bytes. At least half of them stay when the oldest make room. */
+/** Each remembered line takes 8 bytes. At this limit, the older half is forgotten. */
 const REMEMBERED_LINES = 2 ** 18
 /** The engine pads its timestamps, so they compare as text. */
 const STAMP_BYTES = '2026-01-02T03:04:05.000000006'.length
@@ -23,7 +23,7 @@ class SentLines {
   readonly #fingerprints: number[] = []
   /** by stream, because the engine stamps stdout and stderr independently */
   readonly #lastStamps = new Map<number, string>()
-  /** during a repeat, the index of the line that it brings next */
+  /** during a repeat, the index in `#fingerprints` of the line that is expected next */
   #next: number | undefined
 
   /** @returns false for a repeated line */

@@ -1,4 +1,4 @@
-// Fetches the images that the leader has named for the updates under way, a few at a time, and reports the results that it asks for.
+// Prefetches the images that the leader has named for running updates, a few at a time, and reports the results if asked to.
 
 import type { NextImage } from '../../api/images/next-image.ts'
 import type { NextImageReport } from '../../api/objects.ts'
@@ -13,7 +13,7 @@ import type { Executor } from '../executor.ts'
 export interface ImagePrefetcherOptions {
   readonly executor: Pick<Executor, 'fetchImage'>
   readonly report: (taskId: string, report: NextImageReport) => void
-  /** Its owner closes it, after `set([])`. */
+  /** The caller closes this scope, after calling `set([])`. */
   readonly scope: Scope
   readonly clock: Clock
   readonly log: Log
@@ -26,7 +26,7 @@ interface Fetch {
   error: string | undefined
 }
 
-/** The pulls of tasks that start now need the line more. */
+/** Few at a time, to leave bandwidth for the pulls of tasks that are starting. */
 const AT_ONCE = 2
 const RETRY_MS = { first: 15_000, max: 300_000 }
 
@@ -79,7 +79,7 @@ export class ImagePrefetcher {
       if (abort.signal.aborted) return true
       fetch.error = missing?.problem ?? ''
       this.#report(fetch)
-      // A registry may lock an account whose wrong password is repeated.
+      // A refusal is not retried: a registry may lock an account after repeated wrong passwords.
       return !missing || missing.isRefused
     } catch (error) {
       if (error instanceof AssertionError) throw error

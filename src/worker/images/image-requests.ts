@@ -1,4 +1,4 @@
-// Asks the leader to bring a task's image from another node. A request outlives its session: the next leader is asked again.
+// Asks the leader to get a task's image from another node. Open requests are sent again in each new session.
 
 import type { ImageRequest, WorkerMessage } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
@@ -50,7 +50,7 @@ export class ImageRequests {
     })
   }
 
-  /** A leader before LEVELS.safeUpdates ignores `isRegistryDown`, and refuses what it would have to send for that reason. */
+  /** A leader before LEVELS.safeUpdates ignores `isRegistryDown`, so it refuses images that are requested only for that reason. */
   #send(request: ImageRequest): void {
     if (!this.#leader) return
     if (this.#leader.featureLevel >= LEVELS.builtImages) this.#leader.send({ kind: 'image-request', ...request })

@@ -1,5 +1,5 @@
-// Lets two nodes meet. A node listens only while it expects another one, and accepts one connection for each ticket, from the node
-// that the leader has named.
+// Opens direct connections (links) between two nodes. A node listens only while it expects a peer. It accepts one connection for each
+// ticket, and only from the node that the leader has named.
 
 import type { Duplex } from 'node:stream'
 import { LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
@@ -75,7 +75,7 @@ export class LinkGate {
     stream.write(ACCEPTED)
   }
 
-  /** Shorter than `length` if the stream ends, or the text is late. */
+  /** Reads `length` bytes. The result is shorter if the stream ends or the time is up. */
   #read(stream: Duplex, length: number, signal: AbortSignal): Promise<string> {
     return withinTime(
       this.#clock,

@@ -1,5 +1,5 @@
-// One end of a link. TLS delivers pieces of 16 KiB, and a program that got them one by one would be woken for each. So this stream joins
-// what arrives in one turn of the event loop, and likewise what is written.
+// One end of a link. TLS delivers pieces of 16 KiB, and a reading program would be woken for each piece. So this stream merges all data
+// that arrives in one turn of the event loop, and merges writes too.
 
 import { Duplex } from 'node:stream'
 import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
@@ -49,7 +49,7 @@ export class LinkStream extends Duplex {
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: Done): void {
     const data = this.#joined(chunks.map(({ chunk }) => chunk))
     this.#sentBytes += data.length
-    // The socket's event `error` tells of a failure.
+    // A failure is reported by the socket's `error` event.
     this.#socket.write(data, (error) => error || done())
   }
 

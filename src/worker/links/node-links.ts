@@ -1,4 +1,4 @@
-// A node's side of the command `link` (api/links/commands.ts), and the links that other commands can use.
+// Runs the leader's `link` command (api/links/commands.ts) on this node, and holds the open links until other commands take them.
 
 import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
@@ -23,7 +23,7 @@ export class NodeLinks {
     this.#clock = clock
   }
 
-  /** A link serves one command. @throws {CodedError} STREAM_LOST */
+  /** Each link can be taken once. @throws {CodedError} STREAM_LOST */
   take(ticket: string): Duplex {
     const stream = this.#unused.get(ticket)
     if (!stream) throw new CodedError('STREAM_LOST', 'the link to the other node has ended')

@@ -1,4 +1,4 @@
-// Decides how much room kept logs have on a node, and which of them go when it runs out.
+// Decides how much disk space the kept logs of ended tasks may use on a node, and which logs to evict when it runs out.
 
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import type { DiskPressure } from '../../api/disk-pressure.ts'
@@ -14,7 +14,7 @@ export interface HeldLog {
   readonly endedMs: number
 }
 
-/** One service gets this share of the room, so that it cannot fill the room alone. */
+/** Largest share of the space that one service may use. */
 export const SERVICE_SHARE = 1 / 4
 /** Half of a service's share, so that a service has room for a task and its predecessor. */
 const TASK_SHARE = SERVICE_SHARE / 2
@@ -31,18 +31,18 @@ export function taskRoomBytes({ sizeBytes }: KeptLogSettings): number {
   return Math.min(KEPT_LIMITS.sizeBytes, sizeBytes * TASK_SHARE)
 }
 
-/** Each log costs a least part of the room. So one bound limits both the bytes and the number of logs. */
+/** Each log counts with a minimum size, so that one limit bounds both the bytes and the number of logs. */
 export function costOf({ sizeBytes }: HeldLog, bounds: KeptLogSettings): number {
   const onDisk = Math.ceil(sizeBytes / DISK_BLOCK_BYTES) * DISK_BLOCK_BYTES
   return Math.max(onDisk, Math.floor(bounds.sizeBytes / KEPT_LIMITS.logs))
 }
 
-/** A service that is deployed again under its name is the same owner. */
+/** Uses names, not ids, so that a service that is removed and deployed again stays the same owner. */
 export function ownerOf({ origin }: HeldLog): string {
   return `${origin.serviceName}/${origin.stack ?? ''}`
 }
 
-/** The logs that are too old, and then always the oldest log of the service that holds most, until the rest fits. */
+/** The logs to evict: all expired ones, then repeatedly the oldest log of the service that uses most space, until the rest fits. */
 export function evictions<T extends HeldLog>(logs: readonly T[], bounds: KeptLogSettings, nowMs: number): T[] {
   const isExpired = ({ endedMs }: T): boolean => nowMs - endedMs >= bounds.ageMs
   const evicted = logs.filter(isExpired)

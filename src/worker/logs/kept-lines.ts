@@ -1,5 +1,5 @@
-// Reads any number of kept logs as one, sorted by time. It unpacks the blocks of all logs in the order of their first lines, so only one
-// block of each task that ran at that time is in memory.
+// Merges any number of kept logs into one stream, sorted by time. Blocks are unpacked in the order of their first lines, so memory holds
+// only one block for each task that ran at the current point in time.
 
 import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
@@ -21,11 +21,11 @@ export interface KeptLinesOptions {
   readonly signal: AbortSignal
 }
 
-/** The last lines begin at `fromUs`, after `surplus` lines of that same time. */
+/** Where the tail starts: at `fromUs`, after skipping `surplus` lines with that same time. */
 export interface Tail {
   readonly fromUs: number
   readonly surplus: number
-  /** of the last lines, rising */
+  /** times of the tail's lines, ascending */
   readonly timesUs: readonly number[]
 }
 
@@ -59,7 +59,7 @@ export class KeptLines {
       (!pattern || pattern.test(messageOf(line.payload, true)))
   }
 
-  /** Finds the last `count` lines, from the end backwards, and holds only their times. */
+  /** Finds the last `count` lines by reading backwards. Keeps only their times in memory. */
   async tail(count: number): Promise<Tail> {
     if (count === 0) return { fromUs: Infinity, surplus: 0, timesUs: [] }
     let timesUs: number[] = []
@@ -80,7 +80,7 @@ export class KeptLines {
     return { fromUs, surplus: Math.max(0, timesUs.length - count), timesUs: timesUs.slice(-count) }
   }
 
-  /** The lines in portions, which may be empty. */
+  /** Yields the lines in batches, which may be empty. */
   async *read(
     { fromUs, surplus }: Omit<Tail, 'timesUs'> = { fromUs: -Infinity, surplus: 0 },
   ): AsyncIterable<KeptLine[]> {
@@ -112,7 +112,7 @@ export class KeptLines {
   }
 }
 
-/** `since` or `until`. Clients resume a log one nanosecond after its last line. */
+/** The option `since` or `until`, with nanosecond precision: clients resume a log one nanosecond after its last line. */
 class TimeLimit {
   readonly us: number
   readonly #ns: bigint
@@ -122,7 +122,7 @@ class TimeLimit {
     this.us = this.#ns === 0n ? unsetUs : Number(this.#ns / 1000n)
   }
 
-  /** Below 0 for a line before the limit. */
+  /** Negative if the line is earlier than the limit. */
   compare({ timeUs, payload }: KeptLine): number {
     return timeUs - this.us || Number(nanosecondsOf(unixTimeOfStamp(stampOfLine(payload))) - this.#ns)
   }

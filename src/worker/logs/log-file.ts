@@ -7,10 +7,10 @@ import { type Frame, FrameReader, joinFrames, timeOfLine } from '../../api/logs/
 import type { LogFolder } from './log-folder.ts'
 
 export interface Block {
-  /** its place in the file */
+  /** offset in the file */
   readonly at: number
   readonly sizeBytes: number
-  /** The times of a log's blocks never fall, also if the clock was set back. */
+  /** Times never decrease from block to block, even if the clock was set back. */
   readonly firstUs: number
   readonly lastUs: number
 }
@@ -31,14 +31,14 @@ const FORMAT = 'swarmd log 1 '
 const SIZE_DIGITS = 8
 const FIRST_LINE_BYTES = FORMAT.length + SIZE_DIGITS + 1
 const BLOCK_BYTES = 64 * 1024
-/** Above what the header needs for one block. */
+/** Upper bound for the size of one block's entry in the header. */
 const ENTRY_BYTES = 48
 
 export function fileOf({ taskId }: Pick<LogOrigin, 'taskId'>): string {
   return `${taskId}${LOG_SUFFIX}`
 }
 
-/** Packs lines into blocks, and drops the oldest blocks when they outgrow their room. */
+/** Packs lines into blocks, and drops the oldest blocks when their total size exceeds `roomBytes`. */
 export class LogPacker {
   readonly #roomBytes: number
   readonly #blocks: { readonly bytes: Buffer; readonly firstUs: number; readonly lastUs: number }[] = []
@@ -73,7 +73,7 @@ export class LogPacker {
     if (this.#lines.length === 0) return
     const firstUs = Math.max(this.#reachedUs, timeOfLine(this.#lines[0]!.payload) || 0)
     this.#reachedUs = Math.max(firstUs, timeOfLine(this.#lines.at(-1)!.payload) || 0)
-    // The copy frees zlib's larger buffer.
+    // Copy the result, so that zlib's larger buffer can be freed.
     const bytes = Buffer.from(gzipSync(joinFrames(this.#lines), { level: 1 }))
     this.#blocks.push({ bytes, firstUs, lastUs: this.#reachedUs })
     this.#packedBytes += bytes.length + ENTRY_BYTES

@@ -12,12 +12,12 @@ export interface LogFolder {
   sizeOf(name: string): Promise<number>
   /** Returns fewer bytes at the end of the file. */
   read(name: string, at: number, sizeBytes: number): Promise<Buffer>
-  /** Does not sync, so that Raft's log never waits for it. A crash may leave any part of the file. */
+  /** Does not sync, so that it never delays the syncs of Raft's log. A crash may leave the file incomplete. */
   write(name: string, bytes: Buffer): Promise<void>
-  /** Replaces the file at once, and syncs it. */
+  /** Replaces the file atomically, and syncs it. */
   writeDurably(name: string, bytes: Buffer): Promise<void>
   remove(name: string): Promise<void>
-  /** Moves a damaged file out of the folder's names. */
+  /** Moves a damaged file aside, so that it is no longer read. */
   setAside(name: string): Promise<unknown>
 }
 

@@ -33,7 +33,7 @@ export interface LogKeeperOptions {
 interface Entry {
   readonly taskId: string
   origin: LogOrigin | undefined
-  /** undefined: it is gone */
+  /** undefined: the container has been removed */
   container: ObservedContainer | undefined
   /** undefined while the container runs */
   endedMs: number | undefined
@@ -67,7 +67,7 @@ export class LogKeeper {
   readonly #urgent = new Set<Entry>()
   readonly #busy = new Map<Entry, Promise<void>>()
   readonly #loaded = new AbortController()
-  /** undefined until a leader has sent them: the defaults could evict logs that the cluster wants */
+  /** undefined until a leader has sent the settings. Defaults could evict logs that the cluster wants to keep. */
   #settings: KeptLogSettings | undefined
   /** set while the log store is open */
   #running: AbortSignal | undefined
@@ -90,7 +90,7 @@ export class LogKeeper {
     this.#wake.abort()
   }
 
-  /** Runs until `signal` aborts. A failure costs logs, and never stops the node. */
+  /** Runs until `signal` aborts. A failure may lose logs, but never stops the node. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options
     while (!signal.aborted) {
@@ -138,7 +138,7 @@ export class LogKeeper {
     if (entry?.container?.containerId === containerId) this.#gone(entry)
   }
 
-  /** Call this before an ended container is removed. The engine goes on sending a log that it has opened. */
+  /** Call this before an ended container is removed. Waits until its log is open: the engine sends an open log even after removal. */
   async beforeRemoval(container: ObservedContainer, signal: AbortSignal): Promise<void> {
     if (container.state !== 'exited' || !this.#running || this.#running.aborted) return
     this.onChange(container, undefined)
@@ -147,7 +147,7 @@ export class LogKeeper {
     await sleep(this.#options.clock, REMOVAL_WAIT_MS, entry.opened.signal, signal)
   }
 
-  /** Waits a moment for the logs that are on their way to the log store, of those that `choose` returns. */
+  /** Waits briefly until pending logs have been copied to the log store. `choose` selects the logs to wait for. */
   async settled(
     choose: (coming: readonly { readonly origin: LogOrigin }[]) => readonly { readonly origin: LogOrigin }[],
     signal: AbortSignal,
@@ -163,7 +163,7 @@ export class LogKeeper {
     for (const { copied } of entries) await sleep(clock, Math.max(0, endMs - clock.nowMs()), copied.signal, signal)
   }
 
-  /** Deletes what the service has written so far, and keeps none of it later. @returns the number of deleted logs */
+  /** Deletes the service's kept logs. Its lines so far will not be kept later either. @returns the number of deleted logs */
   async delete(serviceName: string): Promise<number> {
     const { safeguards, clock } = this.#options
     await sleep(clock, READER_WAIT_MS, this.#loaded.signal)
@@ -245,7 +245,7 @@ export class LogKeeper {
         return await safeguards.hold(container, origin, signal)
       await safeguards.release(taskId)
     } catch (error) {
-      // The next list of containers brings another attempt.
+      // The next `onList` tries again.
       if (signal.aborted || errorCode(error) === 'ENGINE_UNAVAILABLE') return
       log.warn({ taskId, err: errorMessage(error) }, 'could not keep the log of a task')
       await safeguards.release(taskId).catch(() => {})

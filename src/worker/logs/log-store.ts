@@ -1,4 +1,4 @@
-// The kept logs of a node: their files, and an index of them in memory. Changes take turns, so the index says what the folder holds.
+// A node's kept logs: their files, and an index in memory. Changes run one at a time, so the index always matches the folder.
 
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
@@ -14,8 +14,8 @@ import type { LogFolder } from './log-folder.ts'
 const DELETIONS_FILE = 'deletions.json'
 
 /**
- * `taskIds`: the tasks that had lines then; undefined if that is unknown. Later tasks keep their logs, also if a clock that was ahead has
- * dated the deletion.
+ * `taskIds`: the tasks that had lines at the time of the deletion; undefined if unknown. Later tasks keep their logs, even if `untilUs`
+ * came from a clock that was ahead.
  */
 type Deletion = readonly [name: string, untilUs: number, taskIds?: readonly string[]]
 
@@ -29,7 +29,7 @@ export class LogStore {
   readonly #log: Log
   readonly #logs = new Map<string, KeptLog>()
   readonly #mutex = new Mutex()
-  /** When an admin deleted the logs of a service. The engine still has the same lines, and they must not come back. */
+  /** The last deletion of each service's logs. The engine still has the deleted lines, and they must not be copied again. */
   #deletions = new Map<string, Deletion>()
 
   constructor(folder: LogFolder, log: Log) {
@@ -48,7 +48,7 @@ export class LogStore {
     return taskIds && !taskIds.includes(taskId) ? undefined : untilUs
   }
 
-  /** Reads the folder, sets aside what is damaged, and removes what a crash has left half deleted. */
+  /** Reads the folder, moves damaged files aside, and completes deletions that a crash has interrupted. */
   load(): Promise<void> {
     return this.#mutex.run(async () => {
       const names = await this.#folder.names()
@@ -83,7 +83,7 @@ export class LogStore {
   }
 
   /**
-   * @param taskIds the service's tasks whose lines the node has outside this shelf; undefined if that is unknown
+   * @param taskIds the service's tasks whose lines the node has outside this store; undefined if that is unknown
    * @returns how many logs were deleted
    */
   delete(serviceName: string, nowMs: number, taskIds: readonly string[] | undefined): Promise<number> {
@@ -96,7 +96,7 @@ export class LogStore {
       const deletion: Deletion = ids ? [serviceName, untilUs, ids] : [serviceName, untilUs]
       const services = [...others, deletion].slice(-KEPT_LIMITS.deletions)
       this.#deletions = byName(services)
-      // On a full disk, only the removal makes room for the note.
+      // Remove the logs first: on a full disk, there is no room for DELETIONS_FILE before that.
       await this.#remove(own)
       const json: DeletionsJson = { format: 1, services }
       await this.#folder.writeDurably(DELETIONS_FILE, Buffer.from(withChecksum(JSON.stringify(json))))
@@ -146,7 +146,7 @@ export class LogStore {
     return json.services
   }
 
-  /** @throws `error` if it says nothing about the file */
+  /** @throws `error` if it is a shortage of descriptors or memory, which does not mean that the file is damaged */
   async #setAside(file: string, error: unknown): Promise<undefined> {
     if (['EMFILE', 'ENFILE', 'ENOMEM'].includes(errorCode(error) ?? '')) throw error
     this.#log.warn({ file, err: errorMessage(error) }, 'setting aside a damaged file of the kept logs')

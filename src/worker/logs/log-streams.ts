@@ -1,4 +1,4 @@
-// The logs that a node sends to the leader: of one task, from its container or else from the log store, and of all kept tasks that a query selects.
+// The log streams that a node sends to the leader: one task's log (from its container or the store), or a query's kept logs.
 
 import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { KEPT_LIMITS, KEPT_STREAM, type KeptQuery, selectLogs } from '../../api/logs/kept-logs.ts'
@@ -36,7 +36,7 @@ export async function* taskLogStream(
       return
     } catch (error) {
       if (hasBegun || errorCode(error) !== 'ENGINE_ERROR') throw error
-      // A container that is being removed counts as none. If it has printed nothing, no log is kept either.
+      // 404 and 409 are no errors: the container is being removed, and if it printed nothing, there is no kept log either.
       if (!isEngineError(error, 404) && !isEngineError(error, 409)) refusal = error as Error
     }
   }

@@ -33,8 +33,8 @@ export interface DataPlaneLinkOptions {
   /** called after `answer`, when the kernel has applied all records up to this sequence number of the current session */
   readonly onProgrammed: (sequence: number) => void
   /**
-   * Returns a test, valid for the moment, of whether another task's container on this node still uses an end point's
-   * address. The end point is then held back until that container has ended.
+   * Returns a function that checks whether another task's container on this node still uses an end point's address. Such an end point is
+   * held back until that container has ended. The function reflects the current state only.
    */
   readonly occupancy: () => (endpoint: OverlayEndpoint) => boolean
 }
@@ -48,7 +48,7 @@ export class DataPlaneLink {
   readonly #dirty = new Map<string, DataPlaneKey>()
   /** new end points whose address is still used by another container on this node */
   readonly #held = new Map<string, DataPlaneKey>()
-  /** end points that serve by their records, although their task on this node has failed */
+  /** end points whose records say `serving`, although their task on this node has failed */
   readonly #failed = new Set<string>()
   #dataPathPort = DEFAULT_DATA_PATH_PORT
   #ranges = DEFAULT_NODE_RANGES
@@ -117,7 +117,7 @@ export class DataPlaneLink {
     this.#wake()
   }
 
-  /** Tells the data plane of a task that cannot serve, because there may be no leader to withdraw it. */
+  /** Tells the data plane directly when a task cannot serve, because there may be no leader to withdraw its end points. */
   statusChanged({ id: taskId, attachments }: Task, { state, error, isNotReady }: TaskStatus): void {
     const hasFailed = state === 'running' ? error !== '' || isNotReady === true : isTerminal(state)
     for (const id of attachments.map(({ networkId }) => `${taskId}/${networkId}`)) {

@@ -1,4 +1,4 @@
-// Tells the leader how this node's network is: the data plane's last report, with the problems that only swarmd knows.
+// Sends the leader this node's network status: the data plane's last report, plus the problems that only swarmd knows.
 
 import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 

@@ -1,4 +1,4 @@
-// Answers a manager's question about the requests that one proxy has served.
+// Streams one proxy's access log to a manager.
 
 import { type AccessQuery, matchesQuery } from '../../api/http/access-log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
@@ -12,10 +12,10 @@ export interface AccessLogSource {
 }
 
 const POLL_MS = 250
-/** The time of a file can be a little earlier than that of its last line. */
+/** A file's modification time can be a little earlier than the time of its last line. */
 const FILE_TIME_MS = 2_000
 
-/** Yields an AccessEntry in each line. An empty line follows the past requests. Ends with the proxy at the latest. */
+/** Yields one AccessEntry per line. An empty line marks the end of past requests. The stream ends when the proxy stops, or earlier. */
 export async function* accessLogStream(
   { folder, isRunning, clock }: AccessLogSource,
   query: AccessQuery,

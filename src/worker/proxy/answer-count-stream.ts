@@ -1,4 +1,4 @@
-// Counts the answers of one service's tasks in a proxy's access log, while the leader evaluates a release by them.
+// Counts the responses and errors of one service's tasks in a proxy's access log. The leader uses them to evaluate a release.
 
 import { type AnswerQuery, type Answers, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
 import { sleep } from '../../lib/time/clock.ts'
@@ -8,7 +8,7 @@ import { RollingLog } from './rolling-log.ts'
 
 const POLL_MS = 1_000
 
-/** Yields AnswerCounts in each line; the first one has the past. Ends with the proxy at the latest. */
+/** Yields one AnswerCounts per line; the first covers past requests. The stream ends when the proxy stops or `signal` aborts. */
 export async function* answerCountStream(
   { folder, isRunning, clock }: AccessLogSource,
   { service, sinceMs, beganMs }: AnswerQuery,
@@ -22,7 +22,7 @@ export async function* answerCountStream(
       for await (const lines of log.read(signal)) {
         for (const logged of lines.map(parseLogLine)) {
           if (logged?.service !== service || logged.ts * 1e3 < sinceMs) continue
-          // An answer of the proxy itself, such as a redirect, has no task.
+          // Skip responses from the proxy itself, such as redirects: no task was involved.
           const address = typeof logged.upstream === 'string' ? addressKey(logged.upstream) : undefined
           if (address === undefined) continue
           const key = logged.ts * 1e3 < beganMs ? EARLIER : address

@@ -1,5 +1,4 @@
-// What Caddy writes about each request, and how to read it. Caddy writes to files and limits their size itself, so it
-// waits neither for swarmd nor for the engine.
+// Configures and parses Caddy's access log. Caddy writes and rotates the files itself, so it never waits for swarmd or the engine.
 
 import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -9,7 +8,7 @@ import type { CaddyRoute } from './caddy-routes.ts'
 export const LOG_FOLDER = '/run/swarmctl-log'
 export const ACCESS_LOGGER = 'http.log.access'
 
-/** Any header may carry a password or a session, so the log has none but the two in `APPENDED`. */
+/** Any header may carry a password or a session token, so only the two headers in `APPENDED` are logged. */
 const DROPPED: readonly string[] = [
   'request>headers',
   'request>tls',
@@ -58,7 +57,7 @@ export interface LoggedRequest extends Partial<Record<keyof typeof APPENDED | 'u
 const MAX_TEXT = 2_048
 const MAX_SECONDS = 1e11
 
-/** Returns undefined for a line that is torn, for example by a full disk. */
+/** Returns undefined for an incomplete line, which a full disk can cause. */
 export function parseLogLine(line: string): LoggedRequest | undefined {
   try {
     const logged = JSON.parse(line) as LoggedRequest

@@ -1,4 +1,4 @@
-// Asks for a password. Caddy checks bcrypt hashes itself, and asks the worker about others.
+// HTTP basic authentication. Caddy checks bcrypt hashes itself, and asks the worker to check other kinds of hash.
 
 import { PROXY_FOLDER } from '../../api/http/site.ts'
 import type { Step } from '../../api/routes/route.ts'
@@ -7,7 +7,7 @@ import { literal, removeFromRequest, setInRequest } from './caddy-headers.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
 export const PASSWORD_SOCKET = 'passwords.sock'
-/** In a request to the worker, the lines of htpasswd with commas between them; in its answer, the user's name. */
+/** In a request to the worker, this header has the htpasswd lines, separated by commas. In the response, it has the user's name. */
 export const USERS_HEADER = 'Users'
 
 export function basicAuthRoutes(step: Extract<Step, { kind: 'basic-auth' }>): readonly CaddyRoute[] {
@@ -35,7 +35,7 @@ export function basicAuthRoutes(step: Extract<Step, { kind: 'basic-auth' }>): re
   const byWorker = {
     handler: 'reverse_proxy',
     upstreams: [{ dial: `unix/${PROXY_FOLDER}/${PASSWORD_SOCKET}` }],
-    // Few connections keep a flood of guesses from crowding out the worker's other duties.
+    // Only two connections, so that a flood of password guesses cannot overload the worker.
     transport: { protocol: 'http', max_conns_per_host: 2, keep_alive: UNPOOLED },
     rewrite: { method: 'GET', uri: '/check?' },
     headers: { request: { delete: ['*'], set } },

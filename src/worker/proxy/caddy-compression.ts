@@ -1,5 +1,5 @@
-// Compresses the answers of tasks. Caddy's encoder holds back the header of every answer that passes it, even of one
-// that it leaves alone. So the proxy first looks at the task's header, and only then chooses the encoder.
+// Compresses the responses of tasks. Caddy's encoder delays the headers of every response that passes it, even one that it does not
+// compress. So the proxy checks the task's response headers first, and uses the encoder only if they match.
 
 const TYPES: readonly string[] = [
   ...['html', 'css', 'plain', 'javascript', 'csv', 'markdown', 'calendar', 'vtt', 'x-'].map((type) => `text/${type}*`),
@@ -7,7 +7,7 @@ const TYPES: readonly string[] = [
   ...['*+json*', '*+xml*', 'text/xml*', 'font/ttf*', 'font/otf*', 'image/x-icon*', 'image/vnd.microsoft.icon*'],
 ]
 
-/** The encoder adds a suffix to the ETag, and the task would not know that tag in If-Match or If-Range. */
+/** Restores the task's ETag. The encoder adds a suffix, and the task would not recognise that tag in If-Match or If-Range. */
 const KEEP_ETAG = {
   handler: 'headers',
   response: { require: { headers: { Etag: [] } }, set: { Etag: ['{http.reverse_proxy.header.Etag}'] } },
@@ -20,7 +20,7 @@ const ENCODE = {
   match: { headers: { 'Content-Type': [] } },
 } as const
 
-/** For `handle_response` of a reverse proxy. A 206 stays as it is, because its range counts the task's bytes. */
+/** For `handle_response` of a reverse proxy. A 206 is not compressed, because its range refers to the uncompressed bytes. */
 export const COMPRESSION: readonly object[] = [
   {
     match: {

@@ -1,6 +1,6 @@
-// Turns the conditions of a route into Caddy's matchers. A request can be read in two ways. Traefik minds the letter
-// case of a path, keeps %2F apart from a slash, and splits a query at `;` too; an application may do the opposite. Where
-// the two readings disagree, the request must not get the weaker guards.
+// Turns a route's conditions into Caddy's matchers. A request can be read in two ways. In Traefik, paths are case-sensitive, %2F is not a
+// slash, and `;` also separates query parameters; an application may do the opposite. If the two readings select different routes, the
+// request must not get the route with the weaker access checks.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { SiteRoute } from '../../api/http/site.ts'
@@ -10,7 +10,7 @@ import { answer, type CaddyRoute } from './caddy-routes.ts'
 
 type Reading = 'traefik' | 'application'
 
-/** Runs the handlers if a request, whose path fits the route in some letter case, also fulfils the rest of its rule. */
+/** Runs the handlers if the request meets the route's conditions. The caller has already matched the path, ignoring case. */
 export function underConditions(
   { path, match, when = [], steps, isStrict }: SiteRoute,
   handlers: readonly CaddyRoute[],
@@ -23,7 +23,7 @@ export function underConditions(
   if (isDeepStrictEqual(readings[0], readings[1])) return [{ match: readings.slice(1), handle }]
   if (!isStrict && steps.some((step) => isGuard(step) || keepsOut(step))) return [{ match: readings, handle }]
   const agreed: CaddyRoute = { match: [every(readings)], handle }
-  // With other guards here than in a later route, neither of the two is safe.
+  // If only one reading matches, refuse the request: a later route may have other access checks, so neither route is safe.
   return steps.some(keepsOut) ? [agreed, { match: readings, handle: [answer(400, 'Bad Request\n')] }] : [agreed]
 }
 
@@ -53,7 +53,7 @@ function matcherOf(condition: Condition, reading: Reading): object {
     case 'header':
       return { header_regexp: { [condition.name]: { pattern: condition.regex } } }
     case 'query': {
-      // Caddy's own matcher for queries fails if any other parameter is untidy.
+      // Caddy's own query matcher fails if any other parameter is malformed.
       const { name, value } = condition
       const border = reading === 'traefik' ? '[&;]' : '&'
       const pair = `${inAnyEscaping(name)}${value ? `=${inAnyEscaping(value)}` : '=?'}`
@@ -66,7 +66,7 @@ function matcherOf(condition: Condition, reading: Reading): object {
   }
 }
 
-/** Unlike `vars_regexp`, an expression never takes braces in the request for placeholders. */
+/** Unlike `vars_regexp`, an expression never treats braces in the request as placeholders. */
 function matches(placeholder: string, regex: string): object {
   return { expression: `${placeholder}.matches(${JSON.stringify(regex)})` }
 }

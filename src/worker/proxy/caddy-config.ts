@@ -34,7 +34,7 @@ const NOT_FOUND: CaddyRoute = { handle: [answer(404, 'No service has this route.
 type RoutesOf = (scheme: SiteRoute['scheme']) => readonly CaddyRoute[]
 
 export interface ConfigOptions {
-  /** With it, Caddy finds the sites in the table. */
+  /** If given, Caddy looks sites up in the table (see caddy-lookup.ts) instead of having them in its configuration. */
   readonly lookup?: Lookup
   readonly settings?: ProxySettings
 }
@@ -48,7 +48,7 @@ export function caddyConfig(
   const { lookup, settings: wanted = DEFAULT_PROXY_SETTINGS } = options
   const isBlind = dialect === '2.6' && hasFront(wanted)
   const settings = isBlind ? DEFAULT_PROXY_SETTINGS : wanted
-  // A proxy without the table has no volume for the log, or a Caddy that cannot add fields to it.
+  // No access log without the table: such a proxy has no volume for the log, or its Caddy cannot add fields to it.
   const logsAccess = settings.logsAccess && lookup !== undefined
   const sites = all
     .filter((site) => !lookup || hasOddNames(site))
@@ -78,7 +78,7 @@ export function caddyConfig(
     protocols: ['h1', 'h2', 'h2c'],
   }
   const https = {
-    // A front may redirect the ACME server to HTTPS.
+    // A CDN or load balancer in front of the proxy may redirect the ACME server to HTTPS.
     ...server((routesOf) => [...(hasFront(settings) ? challenge : []), ...routesOf('https')]),
     ...frontFields(settings, [{ wrapper: 'tls' }]),
     listen: [':443'],
@@ -99,7 +99,7 @@ export function caddyConfig(
   }
 }
 
-/** The answer to an HTTP-01 challenge (RFC 8555 §8.3). It helps only the owner of the account's key. */
+/** Answers any HTTP-01 challenge (RFC 8555 §8.3). That is safe, since only the owner of the account's key can use the answer. */
 function challengeRoute(thumbprint: string): CaddyRoute {
   return {
     match: [{ path_regexp: { name: 'acme', pattern: String.raw`^/\.well-known/acme-challenge/([\w-]+)$` } }],

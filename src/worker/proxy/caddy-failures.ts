@@ -1,4 +1,4 @@
-// What a client and the log get when the proxy cannot serve a request.
+// Error pages and log settings for requests that the proxy cannot serve.
 
 import { ACCESS_LOGGER } from './caddy-access-log.ts'
 import { answer, type CaddyRoute } from './caddy-routes.ts'
@@ -21,8 +21,8 @@ export const FAILURE_PAGES: readonly CaddyRoute[] = [
 ]
 
 /**
- * One line for each failed request. Caddy writes it at the level DEBUG once a page has answered the failure. The
- * reverse proxy would add a line for each look at a service without tasks, and the handshake one for each unknown name.
+ * Logs one line for each failed request. Caddy writes that line at level DEBUG if an error page has handled the failure. Two noisy loggers
+ * are excluded: the reverse proxy logs each lookup of a service without tasks, and the TLS handshake each unknown name.
  */
 export const LOGS = {
   default: {

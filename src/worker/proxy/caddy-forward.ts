@@ -12,22 +12,22 @@ import { selectionPolicy } from './caddy-sticky.ts'
 /** How long a request waits for a task that accepts it. */
 const RETRY_MS = 5_000
 const PEER_TIMEOUT_MS = 30_000
-/** A request fails if the back end closes its idle connection just then. Node.js and Apache do so after 5 s. */
+/** Closes idle connections before the back end does, which could fail a request. Node.js and Apache close them after 5 s. */
 const POOLED = { idle_timeout: '4s', max_idle_conns_per_host: 64 } as const
 /**
- * For a server after which the same request may reach another one. Caddy 2.11 keeps the address to dial in a variable of
- * the request. If an open connection becomes free first, the request goes on, and the dial that it has started reaches the
- * next server. That connection would enter this server's pool, where an application's 200 could count as a login.
+ * Disables pooling for a server if the same request may go on to another server. Caddy 2.11 keeps the address to dial in a request
+ * variable. If a pooled connection becomes free first, the request moves on, and its pending dial reaches the next server. That connection
+ * would join this server's pool, where an application's 200 could be mistaken for a successful login.
  */
 export const UNPOOLED = { enabled: false } as const
 const NOT_CONNECTED = '^dial |no upstreams available$'
-/** Without this, Caddy repeats every GET that has failed, also one that a task has received. */
+/** Matches no request. Without it, Caddy retries every failed GET, even one that a task has already received. */
 const ONLY_UNSENT: readonly object[] = [{ not: [{}] }]
 
-/** Caddy adds itself to Via, and nginx then stops compressing. The name to delete is `Via` only if the client sent none. */
+/** Undoes Caddy's addition to Via, which stops nginx from compressing. The name in `delete` is `Via` only if the client sent none. */
 const CLIENTS_VIA = { set: { Via: ['{http.request.header.Via}'] }, delete: ['Via{http.request.header.Via}'] } as const
 
-/** Go guesses a missing type, and would turn an upload into a page although the task forbids guessing. */
+/** Go guesses a missing Content-Type, and could serve an uploaded file as HTML although the task forbids sniffing. */
 const NO_GUESSED_TYPE = {
   require: { status_code: [200, 206], headers: { 'Content-Type': null, 'X-Content-Type-Options': [] } },
   set: { 'Content-Type': ['application/octet-stream'] },
@@ -35,19 +35,19 @@ const NO_GUESSED_TYPE = {
 
 export interface Forwarding {
   readonly changes: HeaderChanges
-  /** false: another server may be asked after the task, see `UNPOOLED` */
+  /** false: the request may go to another server after the task, see `UNPOOLED` */
   readonly isLastServer: boolean
 }
 
 /**
- * The first attempt may use an open connection. If the task closes that one, Go's transport repeats a safe request at
- * the same address, so a refused connection can also mean that the request has crashed the task. Later attempts
- * therefore use only new connections, and end with the first task that accepts one.
+ * Forwards a request, with retries. The first attempt may use a pooled connection. If the task closes it, Go's transport repeats a safe
+ * request at the same address, so a refused connection can also mean that the request crashed the task. Later attempts therefore use only
+ * new connections, and stop at the first task that accepts one.
  */
 export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }: Forwarding): readonly object[] {
   const backend = { ...to, changes }
   if (backend.proxyProtocol && dialect === '2.6') return page(UNAVAILABLE.html)
-  // Caddy keeps the body for another attempt only if it has a time for attempts.
+  // Caddy keeps the body for another attempt only if `try_duration` is set, so the first attempt gets 1 ns.
   const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, '1ns')
   const later = reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? RETRY_MS, RETRY_MS)}ms`)
   const fail = { handler: 'error', status_code: '{http.error.status_code}', error: '{http.error.message}' }
@@ -55,7 +55,7 @@ export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }
   return [{ handler: 'subroute', routes: [{ handle: [first] }], errors: { routes: errors } }]
 }
 
-/** The start of a handler that asks a server other than the route's tasks. */
+/** The common fields of a handler that sends a request to a server other than the route's tasks. */
 export function forwardToPeer({ serviceId = '', origin, port, protocol, tls }: Peer): object {
   const backend = { serviceId, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS, compress: false, changes: {} }
   const proxy = reverseProxy(backend, 'current', UNPOOLED, `${RETRY_MS}ms`)
@@ -64,8 +64,8 @@ export function forwardToPeer({ serviceId = '', origin, port, protocol, tls }: P
 }
 
 /**
- * Caddy asks the node's name server for the serving tasks, so tasks come and go without a reload. Behind one address
- * for all tasks, its open connections would keep bringing requests to a task that drains.
+ * Caddy gets the addresses of the serving tasks from the node's name server, so tasks come and go without a reload. With one virtual
+ * address for all tasks, Caddy's pooled connections would keep sending requests to a draining task.
  */
 function reverseProxy(
   backend: Backend & { readonly changes: HeaderChanges },
@@ -74,7 +74,7 @@ function reverseProxy(
   tryDuration: string,
 ): object {
   const { serviceId, port, timeoutMs, protocol, proxyProtocol, compress = true, tls, hidesHost, changes } = backend
-  // Over TLS, Caddy would name the task's address by itself.
+  // Over TLS, Caddy would otherwise set Host to the task's address.
   const host = hidesHost ? '{http.reverse_proxy.upstream.hostport}' : tls && '{http.request.hostport}'
   return {
     handler: 'reverse_proxy',

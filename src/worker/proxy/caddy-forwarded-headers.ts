@@ -1,10 +1,10 @@
-// The request headers that a task believes, because it takes them for the proxy's word. No client may set them.
+// Sets the request headers that tasks trust to come from the proxy, such as X-Forwarded-Proto. No client may set them.
 
 import type { ProxySettings } from '../../api/http/proxy-settings.ts'
 import { CLIENT, SCHEME } from './caddy-front.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
-/** CGI, WSGI and PHP turn all of these into `_`, so an application cannot tell such names apart. */
+/** CGI, WSGI and PHP turn all these characters into `_`, so an application cannot distinguish names that differ only in them. */
 const SEPARATORS: readonly string[] = ['-', '_', '.']
 
 const FORWARDED: readonly string[] = ['For', 'Host', 'Method', 'Port', 'Prefix', 'Proto', 'Server', 'Uri', 'Tls*']
@@ -32,7 +32,7 @@ export function forwardedHeaders({ clientHeader }: ProxySettings): CaddyRoute {
     ...spellings('X-Real-Ip'),
     ...(/^X-Forwarded-/i.test(clientHeader) ? [] : spellings(clientHeader)),
     ...FORWARDED.map((name) => `X-Forwarded-${name}`),
-    // Each `*` costs a pass over all headers.
+    // Few patterns, since each `*` costs a pass over all headers.
     ...['X-Forwarded_*', 'X-Forwarded.*', 'X_Forwarded*', 'X.Forwarded*'],
   ]
   const own = [...Object.keys(set), 'X-Forwarded-Prefix'].join('|')
@@ -44,13 +44,13 @@ export function withoutClientHeaders(names: readonly string[]): object {
   return removal(names.flatMap(spellings), names.map((name) => name.replace(/[^\w-]/g, '\\$&')).join('|'))
 }
 
-/** Caddy drops the headers that `Connection` names only when it forwards, and so would drop the proxy's own values. */
+/** Also removes our header names from `Connection`. Caddy drops the headers listed there when it forwards, even our own values. */
 function removal(names: readonly string[], own: string): object {
   const replace = { Connection: [{ search_regexp: `(?i)${own}`, replace: '!' }] }
   return { handler: 'headers', request: { delete: names, replace } }
 }
 
-/** The spelling with hyphens comes first. Caddy ignores the letter case. */
+/** All spellings of a name with any of SEPARATORS, hyphens first. Case needs no variants, since Caddy ignores it. */
 function spellings(name: string): readonly string[] {
   const [first = '', ...words] = name.split(/[-_.]/)
   return words.reduce(

@@ -1,4 +1,4 @@
-// Finds the client's address and scheme behind a CDN or load balancer. All later handlers take them from CLIENT and SCHEME.
+// Finds the client's address and scheme behind a "front" (a CDN or load balancer). Later handlers read them from CLIENT and SCHEME.
 
 import type { ProxySettings } from '../../api/http/proxy-settings.ts'
 import { type CaddyRoute, type Dialect, whenMatches } from './caddy-routes.ts'
@@ -6,13 +6,13 @@ import { type CaddyRoute, type Dialect, whenMatches } from './caddy-routes.ts'
 export const CLIENT = '{http.vars.client_ip}'
 export const SCHEME = '{http.vars.scheme}'
 
-/** For `reverse_proxy`, which would name the front. With one address, it does not matter from which side a task reads. */
+/** Replaces the front's address, which `reverse_proxy` would send. With one entry, a task may read the list from either end. */
 export const ONLY_CLIENT = { 'X-Forwarded-For': [CLIENT] } as const
 
-/** A front that appends to the header writes the last value. */
+/** Matches the last value, which is the front's own if the front appends to the header. */
 const SAYS_HTTPS = String.raw`(?i)(?:^|,)\s*(?:https|wss)\s*$`
 
-/** The client of a request whose trusted proxy has written no address. */
+/** The client address that is used if a trusted proxy's header has no valid address. */
 const UNKNOWN = '0.0.0.0'
 const MAX_ENTRIES = 8
 /** An address may have brackets, a port and a zone, and an IPv4 address may be mapped to IPv6. */
@@ -22,25 +22,25 @@ const ENTRY_FORMS: readonly string[] = [
   String.raw`([\da-f:.]+)(?:%[\w.-]+)?`,
 ]
 
-/** The fields of a server. `later` are the wrappers that come after the PROXY protocol, such as TLS. */
+/** Fields for a Caddy server. `later`: the listener wrappers that come after the PROXY protocol, such as TLS. */
 export function frontFields(
   { trustedProxies, clientHeader, proxyProtocolFrom }: ProxySettings,
   later: readonly object[],
 ): object {
-  // For other senders, a PROXY line is the beginning of an invalid request.
+  // `skip`: a PROXY line from any other sender is not parsed, which makes its request invalid.
   const proxyProtocol = { wrapper: 'proxy_protocol', allow: proxyProtocolFrom, fallback_policy: 'skip', timeout: '5s' }
   return {
     ...(proxyProtocolFrom.length > 0 && { listener_wrappers: [proxyProtocol, ...later] }),
     ...(trustedProxies.length > 0 && {
       trusted_proxies: { source: 'static', ranges: trustedProxies },
-      // Caddy's own choice of the client counts only for a request that fails before `frontRoutes`.
+      // Caddy's own detection of the client is used only for requests that fail before `frontRoutes`.
       client_ip_headers: [clientHeader],
       trusted_proxies_strict: 1,
     }),
   }
 }
 
-/** Run before all routes. */
+/** These routes must run before all others. */
 export function frontRoutes(settings: ProxySettings, dialect: Dialect): readonly CaddyRoute[] {
   const { trustedProxies: ranges } = settings
   const client = dialect === '2.6' && { client_ip: '{http.request.remote.host}' }
@@ -56,8 +56,8 @@ export function frontRoutes(settings: ProxySettings, dialect: Dialect): readonly
 }
 
 /**
- * Reads the header from the right, up to the first entry that is not a trusted address. The client has written the rest.
- * Caddy's own search skips an entry that it cannot read, and so goes on into the client's text.
+ * Reads the header from the right, up to the first entry that is not a trusted address. The client may have forged the rest. Caddy's own
+ * search skips entries that it cannot parse, and so would reach the forged part.
  */
 function clientRoutes(settings: ProxySettings, skipped: number): readonly CaddyRoute[] {
   const result = `{swarmctl.client${skipped}}`
@@ -84,8 +84,8 @@ function clientIs(address: string): object {
 }
 
 /**
- * For port 80: a request that has come to the front over HTTPS takes these routes first. If none has it, it goes on to the
- * http routes, because a service needs no certificate here if the front has one.
+ * For port 80: a request that reached the front over HTTPS tries these routes first. If none matches, it continues with the http routes,
+ * because a service needs no certificate here if the front has one.
  */
 export function ifFrontHasHttps(
   { trustedProxies }: ProxySettings,

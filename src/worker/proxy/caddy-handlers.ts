@@ -10,7 +10,7 @@ import { stepRoutes } from './caddy-steps.ts'
 import { adoptSharedCookie, hasCookieOf } from './caddy-sticky.ts'
 
 export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialect: Dialect): readonly CaddyRoute[] {
-  // If only one of the two services set a cookie, all clients would end up there.
+  // Both services must be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.
   const main = { ...backend, sticky: backend.sticky ?? canary?.backend.sticky }
   const forwarding = { changes: lateChanges(steps), isLastServer: !steps.some(({ kind }) => kind === 'error-pages') }
   return [
@@ -22,7 +22,7 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialec
   ]
 }
 
-/** The share applies to requests, or with a cookie to new clients. At 100 %, the main service's clients move too. */
+/** `percent` is a share of requests, or with a sticky cookie of new clients. At 100 %, the main service's clients move too. */
 function canaryRoutes(
   main: Backend,
   { backend, percent }: NonNullable<SiteRoute['canary']>,
@@ -46,7 +46,7 @@ function canaryRoutes(
   ]
 }
 
-/** This share of all random UUIDs sorts before the result. */
+/** Returns a text such that `percent` of all random UUIDs sort before it. */
 export function shareLimit(percent: number): string {
   return percent === 100
     ? 'g'

@@ -1,4 +1,4 @@
-// The headers that labels ask for, and CORS.
+// Caddy's handlers for header changes that route labels request, and for CORS.
 
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
@@ -38,7 +38,7 @@ export function headerRoutes({ request, response }: Extract<Step, { kind: 'heade
   return handle.length > 0 ? [{ handle }] : []
 }
 
-/** What the steps change in the headers that the proxy writes itself. */
+/** The steps' changes to the LATE headers, which are applied when the request is forwarded. */
 export function lateChanges(steps: readonly Step[]): HeaderChanges {
   const all = steps.flatMap((step) => (step.kind === 'headers' ? step.request : []))
   const last = new Map(all.map((header) => [header.name, header]))
@@ -87,7 +87,7 @@ export function cookieRoutes({ name, attributes }: Extract<Step, { kind: 'cookie
   return [{ handle: [{ handler: 'headers', response: { deferred: true, replace } }] }]
 }
 
-/** Once at the start, which reaches Caddy's own error answers, and once at the end, which overrides the task. */
+/** Applies the changes twice: at once, to cover Caddy's own error responses, and deferred, to override the task's headers. */
 function inAnswer(changes: HeaderChanges): readonly object[] {
   return [false, true].map((deferred) => ({ handler: 'headers', response: { ...changes, deferred } }))
 }

@@ -1,4 +1,4 @@
-// Finds the routes of a request in Caddy's configuration itself, for a proxy without the table.
+// Builds the routes of all hosts into Caddy's configuration, for a proxy that has no lookup table (see caddy-lookup.ts).
 
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import type { CaddyRoute, Dialect } from './caddy-routes.ts'
@@ -6,16 +6,16 @@ import { NO_DOT_SEGMENTS } from './caddy-steps.ts'
 import { type Chain, chainOf, withValues } from './chains.ts'
 import { PATH_ENDS, siteRules } from './site-rules.ts'
 
-/** Caddy tries routes one by one, but searches a list of more than 100 hosts by halves. So hosts form a tree. */
+/** Hosts form a tree with groups of these sizes: Caddy tries routes one by one, but binary-searches lists of over 100 hosts. */
 const GROUP_SIZES: readonly number[] = [128, 12]
 
-/** The routes of a site, which call chains by their ids. */
+/** The routes of a site, and the handler chains (chains.ts) that they invoke by id. */
 interface Sharing {
   readonly routes: readonly CaddyRoute[]
   readonly chains: readonly Chain[]
 }
 
-/** To find the chains of all sites anew would stall the worker at each change. */
+/** A cache, since computing the chains of all sites at each change would stall the worker. */
 const SHARING = { http: new WeakMap<Site, Sharing>(), https: new WeakMap<Site, Sharing>() } as const
 
 /** The routes of one server. Handlers take much memory and time to load, so its sites share them. */
@@ -29,7 +29,7 @@ export class HostTree {
     this.#dialect = dialect
   }
 
-  /** What the results of `routes` refer to. Caddy 2.6 has no named routes. */
+  /** The named routes that the results of `routes` invoke. undefined for Caddy 2.6, which has no named routes. */
   get namedRoutes(): object | undefined {
     return this.#dialect === '2.6' ? undefined : Object.fromEntries(this.#shared)
   }

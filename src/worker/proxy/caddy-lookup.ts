@@ -1,8 +1,8 @@
-// The part of Caddy's configuration that finds routes and certificates in the table (table-files.ts). Only a host name
-// that has passed TIDY_HOST or VALID_HOST becomes part of a file's path, and no other text of a request does.
+// The part of Caddy's configuration that looks up routes and certificates in the table (table-files.ts). The only request text that
+// becomes part of a file path is a host name that matches TIDY_HOST or VALID_HOST.
 //
-// Caddy prepares all routes of a subroute anew for each request that enters it, and stores each group of a regular
-// expression twice. So the usual request passes few of both.
+// For each request, Caddy sets up all routes of a subroute again, and stores each group of a regular expression twice. So a typical
+// request should pass few subroutes and few groups.
 
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { routeHandlers } from './caddy-handlers.ts'
@@ -12,12 +12,12 @@ import { type Chain, chainOf, withValues } from './chains.ts'
 import { USUAL_ROUTES } from './common-site.ts'
 import { ENTRY_FIELDS, LINK_LEVELS, NAME_MARK, onlyEntryStart, SLASH_MARK } from './table-files.ts'
 
-/** The table in the proxy's container, which cannot write to it. */
+/** Path of the table in the proxy's container, where it is read-only. */
 export const TABLE_FOLDER = '/run/swarmctl-table'
 
 export interface Lookup {
   readonly chains: readonly Chain[]
-  /** The URL of the keys contains this, because labels can make the proxy send requests. */
+  /** Part of the URL that serves the private keys. It must be secret, because route labels can make the proxy send requests. */
   readonly secret: string
 }
 
@@ -25,9 +25,9 @@ const CERTIFICATE_SERVER = '127.0.0.1:2020'
 const MAX_LABELS = 127
 const VALID_HOST = String.raw`^[\w-]+(?:\.[\w-]+){0,${MAX_LABELS - 1}}\.?(?::\d*)?$`
 const TIDY_HOST = String.raw`^([a-z\d_-]+((?:\.[a-z\d_-]+)*))(?::\d*)?$`
-/** Caddy asks for no certificate whose name breaks the rules of IDNA, such as a_b.example.com. */
+/** Matches names that break the rules of IDNA, such as a_b.example.com. Caddy does not ask `certificateServer` for them. */
 const ODD_NAME = String.raw`_|(?:^|\.)(?:-|[^x.][^.]--|x[^n.]--)|-(?:\.|$)`
-/** Only in a header can Caddy replace text. No task gets this one. */
+/** A temporary header for the table entry, since Caddy can replace text only in headers. It never reaches a task. */
 const SCRATCH_HEADER = 'Swarmctl-Entry'
 
 const NAME = '{http.regexp.host.1}'
@@ -35,7 +35,7 @@ const WILDCARD = '+{http.regexp.host.2}'
 const READ_ENTRY = { handler: 'invoke', name: 'entry' }
 const DROP_ENTRY = { handler: 'headers', request: { delete: [SCRATCH_HEADER] } }
 const CHAINS_IN_LIST = 4
-/** A request that a route should have taken must not reach another one. */
+/** The response if the table is inconsistent. A request must not fall through to a route that was not meant for it. */
 const BROKEN = [answer(503, 'Service Unavailable\n')]
 
 /** Serves the request if the table has a route for it. The server needs `namedRoutes`. */
@@ -80,7 +80,7 @@ export function namedRoutes({ chains }: Lookup): object {
   }
 }
 
-/** Runs the chain for a host that has no other rule, without taking its entry apart. */
+/** Fast path for a host whose only rule uses this chain: runs the chain without parsing the entry's fields. */
 function shortCut(chain: Chain): CaddyRoute {
   const start = onlyEntryStart(chain)
   return {
@@ -95,18 +95,18 @@ function shortCut(chain: Chain): CaddyRoute {
   }
 }
 
-/** Whether the site's certificate must also stand in the configuration, for the names that Caddy does not ask for. */
+/** Whether the site's certificate must also be in the configuration, because it may serve a name that matches ODD_NAME. */
 export function hasOddNames({ host }: Site): boolean {
   return host.startsWith('*') || new RegExp(ODD_NAME).test(host)
 }
 
-/** No certificate has the tag, so one in the configuration cannot hide one in the table. */
+/** The second policy wants a tag that no certificate has, so certificates in the configuration never hide those in the table. */
 export const CONNECTION_POLICIES: readonly object[] = [
   { match: { sni_regexp: { pattern: `(?i)${ODD_NAME}` } } },
   { certificate_selection: { any_tag: ['none'] } },
 ]
 
-/** Caddy asks its own `certificateServer` in each handshake. Without the permission, it never orders a certificate. */
+/** Caddy asks its own `certificateServer` in each handshake. The permission check always fails, so it never orders a certificate. */
 export function certificateAutomation({ secret }: Lookup): object {
   return {
     policies: [{ get_certificate: [{ via: 'http', url: `http://${CERTIFICATE_SERVER}/${secret}` }] }],
@@ -130,9 +130,9 @@ export function certificateServer({ secret }: Lookup): object {
   return { listen: [CERTIFICATE_SERVER], protocols: ['h1'], automatic_https: { disable: true }, routes }
 }
 
-/** Gives NAME and WILDCARD their values, in lower case and without a last dot. Each call needs its own `group`. */
+/** Sets NAME and WILDCARD from the host, in lower case and without a trailing dot. Each call needs its own `group`. */
 function withHost(group: string, routes: readonly CaddyRoute[]): readonly CaddyRoute[] {
-  // Caddy has only the labels of a host in lower case. Those that it lacks are empty.
+  // Caddy offers lower case only for the single DNS labels of a host. Labels that the host does not have are empty.
   const labels = Array.from({ length: MAX_LABELS + 1 }, (_, at) => `{http.request.host.labels.${MAX_LABELS - at}}`)
   const tidy = when({ header_regexp: { Host: { name: 'host', pattern: TIDY_HOST } } }, routes)
   const untidy = when({ header_regexp: { Host: { pattern: VALID_HOST } } }, [
@@ -146,13 +146,13 @@ function withHost(group: string, routes: readonly CaddyRoute[]): readonly CaddyR
   return [tidy, untidy].map((route) => ({ ...route, group }))
 }
 
-/** This policy takes a name from the folder's list even if the worker has replaced the file since. */
+/** Matches the entry in a folder. `first_exist_fallback` accepts a listed name even if the worker has just replaced the file. */
 function entryIn(folder: string, levels: number): object {
   const try_files = [Array(levels).fill('*').join('/')]
   return { file: { root: `${TABLE_FOLDER}/${folder}`, try_files, try_policy: 'first_exist_fallback' } }
 }
 
-/** Runs the chain with this id. To compare ids costs far less than to prepare routes, so the chains form a tree. */
+/** Runs the chain with this id. The chains form a search tree, since comparing ids costs far less than setting up routes. */
 function chainRoutes(chains: readonly Chain[], id: string): readonly CaddyRoute[] {
   const passed = { handle: [{ handler: 'vars', passed: id }] }
   const size = Math.max(1, Math.ceil(chains.length / CHAINS_IN_LIST))

@@ -25,7 +25,7 @@ export function replacePathRoutes(
   return [DEFINE_PATH, ...whenMatches(`replace${index}`, PATH, regex, 'yes', handle)]
 }
 
-/** Only the first expression that matches the start of the path counts. */
+/** Only the first expression that matches the start of the path is applied. */
 export function stripRegexRoutes(
   { regexes }: Extract<Step, { kind: 'strip-regex' }>,
   index: number,

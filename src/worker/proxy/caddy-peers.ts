@@ -9,18 +9,18 @@ import type { CaddyRoute } from './caddy-routes.ts'
 
 type ForwardAuth = Extract<Step, { kind: 'forward-auth' }>
 
-/** These belong to the client's own request. Authelia would also believe X-Original-Url instead of the forwarded headers. */
+/** Headers that are not passed on to the other server. Authelia would trust X-Original-Url more than the X-Forwarded headers. */
 const NOT_FOR_PEERS: readonly string[] = ['Connection', 'Upgrade', 'Expect', 'X-Original-*', 'X_*']
 const NOTHING = { handler: 'vars' } as const
 const ORIGIN = `${SCHEME}%3A%2F%2F{http.request.hostport}`
 
-/** A 2xx answer lets the request go on. The client gets any other answer. */
+/** A 2xx response from the auth server lets the request continue. Any other response is sent to the client. */
 export function forwardAuthRoutes(step: ForwardAuth): readonly CaddyRoute[] {
   const { peer, uri, sent, signIn, resolvesLocation } = step
   const set = {
     ...Object.fromEntries((sent ?? []).map((name) => [name, [`{http.request.header.${name}}`]])),
     ...ONLY_CLIENT,
-    // Also behind a trusted proxy: the server must judge the host that has chosen this route.
+    // Set even behind a trusted proxy: the auth server must check the host by which this route was selected.
     'X-Forwarded-Host': ['{http.request.hostport}'],
     'X-Forwarded-Proto': [SCHEME],
     Host: [peer.origin.replace(/^.*\//, '')],
@@ -45,13 +45,13 @@ function admission({ copied, cookies }: ForwardAuth): readonly CaddyRoute[] {
     const value = `{http.reverse_proxy.header.${name}}`
     return { match: [{ not: [{ vars: { [value]: [''] } }] }], handle: [setInRequest(name, value)] }
   }
-  // Caddy cannot remove one of several cookies, but a client ignores an empty one.
+  // Blanks all other cookies: Caddy cannot remove one of several Set-Cookie headers, but a client ignores an empty one.
   const named = [{ search_regexp: `^(?:((?:${cookies?.map(quoted).join('|')})=.*)|.*)$`, replace: '$1' }]
   const passCookies = [
     { handler: 'copy_response_headers', include: ['Set-Cookie'] },
     { handler: 'headers', response: { replace: { 'Set-Cookie': named } } },
   ]
-  // Without any handler, Caddy would give the answer to the client.
+  // NOTHING keeps the list non-empty. Without any handler, Caddy would send the auth server's response to the client.
   const first = [NOTHING, ...removeFromRequest(copied), ...(cookies ? passCookies : [])]
   return [{ handle: first }, ...copied.map(copy)]
 }
@@ -78,11 +78,11 @@ export function errorPageRoutes({
     ...rewrites.map((rewrite) => replacement(rewrite.statuses, String(rewrite.to))),
     replacement(statuses, original),
   ]
-  // Caddy's own failures, such as 502, are no answers yet, so `intercept` would miss them.
+  // Turns Caddy's own errors, such as 502, into responses, because `intercept` sees only responses.
   const failure: CaddyRoute = {
     handle: [{ handler: 'static_response', status_code: '{http.error.status_code}' }],
   }
-  // Caddy prepares the routes for errors only if there are other routes too.
+  // Caddy sets up a subroute's error routes only if it has normal routes too.
   const answered = { handler: 'subroute', routes: [{ handle: [NOTHING] }], errors: { routes: [failure] } }
   return [{ handle: [{ handler: 'intercept', handle_response }, answered] }]
 }

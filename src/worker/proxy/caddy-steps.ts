@@ -8,7 +8,7 @@ import { replacePathRoutes, stripRegexRoutes } from './caddy-paths.ts'
 import { errorPageRoutes, forwardAuthRoutes } from './caddy-peers.ts'
 import { answer, type CaddyRoute, type Dialect, page, redirect, whenMatches } from './caddy-routes.ts'
 
-/** A back end may resolve `..` in another way than the proxy, and so serve a path that has another route. */
+/** Refuses paths with `..`. A back end may resolve them differently from the proxy, and serve a path that has another route. */
 export const NO_DOT_SEGMENTS: readonly CaddyRoute[] = whenMatches(
   'dots',
   '{http.request.uri.path}',
@@ -54,7 +54,7 @@ export function stepRoutes(step: Step, index: number, dialect: Dialect): readonl
     case 'strip-regex':
       return [...stripRegexRoutes(step, index), ...NO_DOT_SEGMENTS]
     case 'max-body':
-      // Caddy's own limit strikes only after the back end has read that much.
+      // Check Content-Length first: Caddy's own limit applies only after the back end has read that much.
       return [
         {
           match: [{ header_regexp: { 'Content-Length': { pattern: aboveRegex(step.sizeBytes) } } }],
@@ -70,7 +70,7 @@ export function stepRoutes(step: Step, index: number, dialect: Dialect): readonl
       const handle = [
         redirect(`${step.scheme}://${step.host || '{http.request.host}'}{http.request.uri}`, step.permanent),
       ]
-      // Behind a front, an http route can get requests that have the scheme already.
+      // Behind a CDN or load balancer, a request on an http route may already have the target scheme.
       return [step.host ? { handle } : { match: [{ not: [{ vars: { [SCHEME]: [step.scheme] } }] }], handle }]
     }
     case 'redirect-regex': {

@@ -15,7 +15,7 @@ export function hasCookieOf(backend: Backend): object {
   return { header_regexp: { Cookie: { pattern: String.raw`\b\Q${cookieOf(backend)}\E=` } } }
 }
 
-/** Clients of 0.2.0 have one cookie for all services. Its value fits only the service that has set it. */
+/** Renames the cookie of version 0.2.0, which all services shared. Its value is valid only for the service that set it. */
 export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
   if (backend.sticky !== STICKY_COOKIE) return []
   const rename = { search_regexp: String.raw`\b${STICKY_COOKIE}=`, replace: `${cookieOf(backend)}=` }
@@ -27,7 +27,7 @@ export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
   ]
 }
 
-/** Services can share a host, so each has a name of its own unless the user has chosen one. */
+/** Services can share a host, so each gets its own cookie name, unless the user has chosen a name. */
 function cookieOf({ sticky = '', serviceId }: Backend): string {
   return sticky === STICKY_COOKIE ? `${sticky}_${serviceId.slice(0, 12)}` : sticky
 }

@@ -1,5 +1,5 @@
-// Separates the handlers of a route into a chain, which stands in Caddy's configuration, and values, which stand in the
-// table (table-files.ts). Routes that differ only in their values share a chain, and so come and go without a reload.
+// Splits a route's handlers into a "chain" (a template in Caddy's configuration) and its values, which are stored in the table
+// (table-files.ts). Routes that differ only in their values share a chain, so they can be added and removed without a reload.
 
 import { createHash } from 'node:crypto'
 import type { CaddyRoute } from './caddy-routes.ts'
@@ -12,7 +12,7 @@ export interface Chain {
 
 export interface ChainAndValues {
   readonly chain: Chain
-  /** each after a `|` */
+  /** the values in one string, each preceded by `|` */
   readonly values: string
 }
 
@@ -29,7 +29,7 @@ const OPEN_PLACES: readonly RegExp[] = [
 /** Caddy turns these patterns to lower case when it loads them. */
 const PATH_MATCHER = /^match(?:\.not)*\.path$/
 const PLACEHOLDER = /(\{[^{}]*\})/
-/** A file name cannot hold these, or Caddy would read them as an escape or a placeholder. */
+/** Characters that cannot be stored in the table: a file name cannot hold them, or Caddy would read them as an escape or placeholder. */
 const UNFIT = /[^ -~]|[{|}\\]/
 const MAX_VALUES_LENGTH = 1_500
 
@@ -70,19 +70,19 @@ export function withValues(values: string): object {
   return { handler: 'vars', values }
 }
 
-/** 96 bits, so that nobody can write labels whose rules take the place of another service's. */
+/** 96 bits, so that nobody can craft labels whose hash collides with the rules of another service. */
 export function hashOf(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 24)
 }
 
-/** What follows an answer would only make more chains. */
+/** Drops the routes after an unconditional response. They never run, and would only increase the number of distinct chains. */
 function reachable(routes: readonly CaddyRoute[]): readonly CaddyRoute[] {
   const isAnswer = (one: object): boolean => 'handler' in one && one.handler === 'static_response'
   const last = routes.findIndex(({ match, group, handle }) => !match && !group && handle.some(isAnswer))
   return last < 0 ? routes : routes.slice(0, last + 1)
 }
 
-/** The place of a text is the name of its handler, or `match`, and then the keys that lead to it. */
+/** Maps all strings in the JSON. A string's `place` is the name of its handler (or `match`), followed by the keys that lead to it. */
 function mapTexts(json: unknown, place: string, change: (text: string, place: string) => string): unknown {
   if (typeof json === 'string') return change(json, place)
   if (Array.isArray(json)) return json.map((item) => mapTexts(item, place, change))

@@ -1,5 +1,5 @@
-// A site with one route of each common kind. Every proxy loads their chains, so that the first real route of such a
-// kind needs no reload. The values do not matter.
+// A dummy site with one route of each common kind. Every proxy loads the chains of these routes in advance, so that the first real route of
+// such a kind needs no reload. The values do not matter.
 
 import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
 import { type Step, UNAVAILABLE } from '../../api/routes/route.ts'
@@ -14,7 +14,7 @@ const ADD: Step = { kind: 'add-prefix', prefix: '/path' }
 const strip = (depth: number): Step => ({ kind: 'strip-prefix', prefixes: ['/path'.repeat(depth)] })
 const PREFIXES: readonly (readonly Step[])[] = [[], [strip(1)], [strip(2)], [strip(3)], [ADD], [strip(1), ADD]]
 const redirect = (host: string, permanent: boolean): Step => ({ kind: 'redirect', scheme: 'https', host, permanent })
-/** These may pass a request on, so what follows them counts. */
+/** These redirects let HTTPS requests pass, so the steps after them are part of the chain. */
 const TO_HTTPS: readonly Step[] = [redirect('', true), redirect('', false)]
 
 const route = (steps: readonly Step[], backend: Backend, canaryPort?: number): SiteRoute => ({
@@ -29,7 +29,7 @@ const route = (steps: readonly Step[], backend: Backend, canaryPort?: number): S
     : undefined,
 })
 
-/** Most hosts have only one of these. Each of them answers every request. */
+/** Most hosts have a single route, of one of these kinds. None of them passes a request on to another route. */
 export const USUAL_ROUTES: readonly SiteRoute[] = [route([], PLAIN), route([], UNCOMPRESSED), route([HSTS], PLAIN)]
 
 export const COMMON_SITE: Site = {

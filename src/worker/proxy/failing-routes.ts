@@ -1,5 +1,5 @@
-// Decides from the counts of this node's proxy which routes keep answering with 5xx, or hang. A few errors, and a short outage, are no
-// news.
+// Decides from the request counts of this node's proxy which routes keep answering with 5xx, or hang. A few errors or a short outage are
+// not reported.
 
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { LIMITS } from '../../api/limits.ts'
@@ -16,28 +16,28 @@ export interface RouteTotals {
   readonly silence: Silence
 }
 
-/** Clients give up on working routes too, so only a series without any answer counts. */
+/** Detects a route that hangs. Clients also abandon requests on working routes, so only a series without any response counts. */
 export interface Silence {
   /** how often the service has answered */
   readonly answers: number
-  /** the requests that were given up since its last answer */
+  /** requests that clients have abandoned since the service's last response */
   readonly givenUp: number
 }
 
 export const ROUTE_LOOK_MS = 10_000
-/** A route is evaluated by its last minute, or by its last requests if it has few. */
+/** A route is evaluated over its last minute. With little traffic, the window extends to its last 50 requests, up to `maxMs`. */
 const WINDOW = { ms: 60_000, requests: 50, maxMs: 15 * 60_000 } as const
-/** Five periods span more than 30 s. Fewer errors are enough if no request has succeeded between them. */
+/** Thresholds for a failing route. Five periods span more than 30 s. Fewer errors are enough if no request succeeded between them. */
 const FAILING = { share: 0.2, errors: 10, periods: 5 } as const
-/** A route has recovered when so many errors would have come at its former rate, in at least this time. */
+/** A route has recovered after this time without a bad period, if its former error rate would have caused this many errors. */
 const RECOVERY = { errors: 5, ms: 2 * ROUTE_LOOK_MS } as const
-/** Without requests, nobody knows whether a route still fails. */
+/** A report expires this long after the last bad period: without requests, it is unknown whether the route still fails. */
 const SILENCE_MS = 5 * 60_000
 const NEWS_PERCENT = 20
-/** A client that leaves earlier has changed its mind. One that leaves later may have sent a long poll. */
+/** A request that is abandoned in this range counts as a hang. Earlier, the user just left; later, it may have been a long poll. */
 const GIVE_UP_MS = { least: 900, most: 20_000 } as const
 
-/** The requests between two looks. */
+/** The requests between two calls of `observe`. */
 interface Period {
   readonly atMs: number
   readonly requests: number
@@ -66,7 +66,7 @@ export class FailingRoutes {
       next.set(key, nextTrack(this.#tracks.get(key), counts, nowMs, wallMs))
       const { answers, givenUp } = counts.silence
       if (givenUp === 0) continue
-      // Each answer begins a new track.
+      // Abandoned requests are tracked as errors under a separate key, which changes with each response.
       const series = `${key} ${answers}`
       const asErrors = { ...counts, requests: new Map([[5, givenUp]]), lastError: CLIENT_LEFT }
       next.set(series, nextTrack(this.#tracks.get(series), asErrors, nowMs, wallMs))
@@ -92,7 +92,7 @@ function nextTrack(known: Track | undefined, counts: RouteTotals, nowMs: number,
     requests: [...counts.requests.values()].reduce((a, b) => a + b, 0),
     errors: counts.requests.get(5) ?? 0,
   }
-  // The counts of a route that was removed and added again begin anew.
+  // The counts restart at 0 if a route was removed and added again.
   const before =
     known && known.total.requests <= total.requests && known.total.errors <= total.errors ? known : undefined
   const period = {

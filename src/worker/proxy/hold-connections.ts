@@ -1,6 +1,5 @@
-// Keeps new connections away from a proxy while it reloads. In a reload, Caddy fails each TLS handshake that has no
-// certificate yet, and closes each HTTP/1 connection whose first request it has not read. Clients repeat neither, but
-// they do repeat a dropped SYN, after a second.
+// Blocks new connections to a proxy while it reloads. During a reload, Caddy fails TLS handshakes that have no certificate yet, and closes
+// HTTP/1 connections whose first request it has not read. Clients retry neither, but they do resend a dropped SYN after a second.
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -34,15 +33,15 @@ const CLIENTS: readonly string[] = [
   '( sport = :80 or sport = :443 )',
 ]
 
-/** A busy node needs longer for a reload than the elements live. A Caddy that hangs must not close the ports for long. */
+/** The elements are renewed, since a reload on a busy node can outlast them. Renewal is limited, in case Caddy hangs. */
 const RENEW_EVERY_MS = 1_500
 const RENEW_FOR_MS = 15_000
 /** Time for connected clients to finish their handshake and send a request. */
 const SETTLE_MS = 500
-/** Time for held clients to get in before the next reload. */
+/** Time for blocked clients to connect before the next reload. */
 const REOPEN_MS = 1_200
 
-/** `reload` also runs if the connections cannot be held. */
+/** Runs `reload` even if the connections cannot be blocked. */
 export async function holdConnections(
   { sandbox, clock, log, signal }: HoldOptions,
   reload: () => Promise<void>,

@@ -1,6 +1,6 @@
-// Saves the end of slow HTTP/2 downloads in a reload. Caddy closes an old connection a second after its last write, when
-// megabytes can still wait in the kernel. The client's next frame would make the kernel reset the connection and discard
-// them. So these rules drop what a client sends to such a closed socket. Its acknowledgements still pass.
+// Protects the end of slow HTTP/2 downloads during a reload. Caddy closes an old connection a second after its last write, when megabytes
+// may still wait in the kernel. The client's next frame would make the kernel reset the connection and discard them. So these rules drop
+// data that a client sends to such a closed socket. Its acknowledgements still pass.
 
 const TABLE = 'inet swarmctl_linger'
 const FAMILIES = [
@@ -22,7 +22,7 @@ export function lingerRules(connections: string): string {
       add rule ${TABLE} input tcp flags & psh == psh tcp dport @shows_owner ${client} @${set} drop
       ${peers.length > 0 ? `add element ${TABLE} ${set} { ${peers.join(', ')} }` : ''}`
   })
-  // A closed socket has no owner. Nothing is dropped before the kernel has shown that it tells the owner of an open one.
+  // A closed socket is recognised by having no owner. Nothing is dropped until `skuid` has been seen to work for an open socket.
   return `add table ${TABLE}
     add set ${TABLE} shows_owner { type inet_service; flags dynamic; }
     add chain ${TABLE} input { type filter hook input priority filter; }

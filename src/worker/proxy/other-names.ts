@@ -1,17 +1,17 @@
-// A certificate serves all of its names, also those without a route. The table finds certificates by host, so each such
-// name becomes a site that has only the certificate.
+// A certificate must be served for all of its names, even those without a route. The table finds certificates by host, so each such name
+// becomes a site that has only the certificate.
 
 import { X509Certificate } from 'node:crypto'
 import type { KeyPair, Site } from '../../api/http/site.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
-/** The table holds a copy for each name. Public CAs put at most this many into a certificate. */
+/** Limit of names, since the table holds a copy of the certificate for each. Public CAs put at most this many into a certificate. */
 const MAX_NAMES = 250
 
 const sitesOfPairs = new WeakMap<KeyPair, readonly Site[]>()
 
-/** A name gets the same object as long as its certificate stays. */
+/** Returns the same Site object for a name as long as its certificate is unchanged. */
 export function otherNames(sites: readonly Site[]): readonly Site[] {
   const secure = sites.filter(({ certificate }) => certificate).sort((a, b) => compareText(a.host, b.host))
   const others = new Map<string, Site>()
@@ -27,7 +27,7 @@ function sitesOf(certificate: KeyPair): readonly Site[] {
   return sites
 }
 
-/** A name becomes the name of a file, so only valid hosts count. */
+/** Each name becomes a file name, so only valid host names are kept. */
 function namesOf({ certPem }: KeyPair): readonly string[] {
   const items = (new X509Certificate(certPem).subjectAltName ?? '').split(', ')
   return items

@@ -1,5 +1,5 @@
-// Checks passwords for the proxies of this node against the hashes that Caddy does not know. Caddy sends the hashes
-// with each question, so the worker keeps nothing and tells nothing.
+// Checks passwords for this node's proxies against the kinds of hash that Caddy does not support. Caddy sends the hashes with each request,
+// so the worker stores no secrets and can reveal none.
 
 import { once } from 'node:events'
 import { chmod, open, rename, rm } from 'node:fs/promises'
@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { matchesWeakHash } from '../../lib/crypto/weak-password.ts'
 import { PASSWORD_SOCKET, USERS_HEADER } from './caddy-basic-auth.ts'
 
-/** The work grows with the length. htpasswd has the same limit. */
+/** Hashing takes longer for longer passwords. htpasswd has the same limit. */
 const MAX_PASSWORD = 255
 const MAX_HEADER = 2 ** 21
 
@@ -20,11 +20,11 @@ export class PasswordSockets {
     if (this.#servers.has(taskId)) return
     const server = createServer({ maxHeaderSize: MAX_HEADER }, (request, response) => {
       const user = userOf(request)
-      // With a body, even an empty one in chunks, Caddy would hold one of its few connections until the request ends.
+      // Send no body, not even an empty chunked one: Caddy would hold one of its few connections until the client's request ends.
       response.writeHead(user ? 204 : 401, user ? { [USERS_HEADER]: user } : { 'Content-Length': 0 }).end()
     }).unref()
-    // The container can write to the folder, so the socket gets its mode outside. The path of a descriptor is short
-    // enough for a socket.
+    // The container can write to the folder, so the socket is created and given its mode outside, and then moved in. The descriptor's path
+    // in /proc stays within the length limit of socket paths.
     const outside = await open(dirname(folder))
     try {
       const path = `/proc/self/fd/${outside.fd}/${PASSWORD_SOCKET}`
@@ -55,7 +55,7 @@ function userOf({ headers }: IncomingMessage): string | undefined {
   const users = String(headers[USERS_HEADER.toLowerCase()])
     .split(',')
     .map((line) => line.split(':'))
-  // An unknown name takes as long as a known one.
+  // An unknown user is checked against another user's hash, so that the timing does not reveal which names exist.
   const [known, hash = ''] = users.find(([one]) => one === name) ?? users[0] ?? []
   return matchesWeakHash(password, hash) && known === name ? name : undefined
 }

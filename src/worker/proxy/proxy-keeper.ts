@@ -1,5 +1,5 @@
-// Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node has two proxies
-// during their update. Without the leader or the worker, a proxy keeps its last configuration.
+// Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node has two proxies while the proxy is
+// updated. Without the leader or the worker, a proxy keeps its last configuration.
 
 import { DEFAULT_PROXY_SETTINGS, hasFront } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
@@ -39,7 +39,7 @@ export class ProxyKeeper {
   readonly #options: ProxyKeeperOptions
   readonly #proxies = new Map<string, ProxyState>()
   readonly #sites = new Map<string, Site>()
-  /** all of `#sites` at the end of the last change */
+  /** a snapshot of `#sites` after the last complete change */
   #whole: readonly Site[] = []
   #frame: Frame = { thumbprint: '', settings: DEFAULT_PROXY_SETTINGS }
   /** false before the first sites, and between the messages of one change */
@@ -82,8 +82,8 @@ export class ProxyKeeper {
   }
 
   /**
-   * Waits until a started proxy has the present routes, because it gets requests as soon as its task counts as running. Also
-   * resolves if the container ends.
+   * Waits until a started proxy has the current routes, because it gets requests as soon as its task counts as running. Also resolves if
+   * the container ends.
    * @throws {CodedError} TASK_FAILED, STEP_ABORTED
    */
   async configured(taskId: string, signal: AbortSignal): Promise<void> {

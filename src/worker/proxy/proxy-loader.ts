@@ -1,5 +1,5 @@
-// Brings one proxy to a set of sites. A reload disturbs the clients of all routes, so the sites go into the table, and
-// Caddy reloads only for a chain that it lacks or for a change outside the table.
+// Loads a set of sites into one proxy. A reload disturbs the clients of all routes, so sites are written to the table (table-files.ts).
+// Caddy reloads only if it lacks a chain (chains.ts), or if something outside the table has changed.
 
 import type { ProxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site } from '../../api/http/site.ts'
@@ -12,13 +12,13 @@ import { COMMON_SITE } from './common-site.ts'
 import { otherNames } from './other-names.ts'
 import { type TableFiles, tableFiles } from './table-files.ts'
 
-/** What a proxy needs beside the sites. */
+/** What a proxy needs besides the sites. */
 export interface Frame {
   readonly thumbprint: string
   readonly settings: ProxySettings
 }
 
-/** Without the table, all sites stand in the configuration. */
+/** In the forms other than `table`, all sites are in Caddy's configuration. */
 type Form = 'table' | Dialect
 
 interface Loaded {
@@ -28,7 +28,7 @@ interface Loaded {
   readonly chains: readonly Chain[]
 }
 
-/** The admin socket does not tell Caddy's version, but a refusal does. */
+/** The form to fall back to after a refusal. The admin API does not show Caddy's version, so the error text has to reveal it. */
 const OLDER: Partial<Record<Form, { readonly refusal: RegExp; readonly form: Form }>> = {
   table: { refusal: /unknown (?:field|module|try policy)|module not registered/, form: 'current' },
   current: {
@@ -42,7 +42,7 @@ export class ProxyLoader {
   readonly #access: ProxyAccess
   readonly #tables = new WeakMap<Site, TableFiles>()
   #loaded: Loaded | undefined
-  /** the chains that entries of the table may name */
+  /** the chains that entries of the table may refer to */
   #inUse: readonly Chain[] = []
 
   constructor(access: ProxyAccess) {
@@ -95,7 +95,7 @@ export class ProxyLoader {
   async #load(loaded: Loaded, config: object, signal: AbortSignal): Promise<void> {
     const note = JSON.stringify(loaded)
     const before = this.#loaded
-    // Caddy may take the configuration although its answer gets lost.
+    // Unknown until Caddy answers: it may load the configuration even if its answer is lost.
     this.#loaded = undefined
     try {
       await this.#access.load(JSON.stringify({ '@id': hashOf(note), ...config }), signal)
@@ -107,7 +107,7 @@ export class ProxyLoader {
     this.#loaded = loaded
   }
 
-  /** The note says what an earlier process has loaded, and Caddy says whether that is still so. */
+  /** Finds out what an earlier process has loaded: reads its note, and checks that Caddy still has that configuration. */
   async #recall(signal: AbortSignal): Promise<Loaded> {
     const { note, secret } = this.#access.folder
     const id = await this.#access.loadedId(signal)

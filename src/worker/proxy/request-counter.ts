@@ -1,4 +1,4 @@
-// Counts the requests of this node's proxies for the metrics and for `status`, from their access logs. Caddy's own metrics know no routes.
+// Counts the requests of this node's proxies from their access logs, for metrics and `status`. Caddy's metrics lack routes.
 
 import type { Site } from '../../api/http/site.ts'
 import type { NodeDescription } from '../../api/spec.ts'
@@ -50,7 +50,7 @@ export class RequestCounter {
     this.#options = options
   }
 
-  /** One item for each present route and service that has had a request since `run` began. */
+  /** One item for each current route and service that has had a request since `run` began. */
   get counts(): readonly RouteCounts[] {
     return [...this.#counts.values()]
   }
@@ -60,7 +60,7 @@ export class RequestCounter {
     return report.length > 0 ? { FailingRoutes: report } : {}
   }
 
-  /** @param isScraped false: nobody reads `counts`, so an idle node looks less often */
+  /** @param isScraped false: no metrics are read from `counts`, so the logs are polled less often */
   async run(signal: AbortSignal, isScraped = true): Promise<void> {
     const { clock, log } = this.#options
     const startMs = clock.wallMs()

@@ -1,5 +1,5 @@
-// Reads the lines of a log that Caddy writes and rolls: it renames the full access.log to access-TIME.log, and deletes the
-// oldest. The container can write to the folder, so only plain files count.
+// Reads the lines of a log that Caddy writes and rotates: it renames the full access.log to access-TIME.log, and deletes the oldest. The
+// container can write to the folder, so only regular files are read.
 
 import { constants } from 'node:fs'
 import { type FileHandle, lstat, open, readdir } from 'node:fs/promises'
@@ -23,7 +23,7 @@ interface Position {
 }
 
 const CHUNK_BYTES = 256 * 1024
-/** After each full chunk, so that a reader takes a bounded share of swarmd's time, whatever the proxy's load. */
+/** Pause after each full chunk, so that a reader uses a bounded share of swarmd's time, whatever the proxy's load. */
 const PAUSE_MS = 15
 /** A request's header has at most 1 MiB, which JSON can make six times as long. */
 const MAX_LINE_BYTES = 8 * 1024 * 1024
@@ -46,7 +46,7 @@ export class RollingLog {
     if (old && !(await this.#enter(old, old.sizeBytes))) await this.skipUntil(wallMs)
   }
 
-  /** Yields the lines since the last call, up to the present end. A reader that is too slow loses the deleted files. */
+  /** Yields the lines since the last call, up to the current end. A reader that is too slow loses the deleted files. */
   async *read(signal: AbortSignal): AsyncIterable<readonly string[]> {
     const last = (await this.#files()).at(-1)
     while (last && !signal.aborted) {
@@ -78,7 +78,7 @@ export class RollingLog {
     }
   }
 
-  /** Returns false if the name has another file by now. */
+  /** Opens the file. Returns false if the name refers to another file by now. */
   async #enter({ name, inode }: LogFile, offset: number): Promise<boolean> {
     const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
     const handle = await open(join(this.#folder, name), flags).catch(unlessMissing)
@@ -91,7 +91,7 @@ export class RollingLog {
     return true
   }
 
-  /** Oldest first. Looks again if Caddy has rolled meanwhile, because the list would then lack a file. */
+  /** Oldest first. Lists again if Caddy has rotated the log meanwhile, because the list would then lack a file. */
   async #files(): Promise<readonly LogFile[]> {
     const names = async (): Promise<readonly string[]> =>
       ((await readdir(this.#folder).catch(unlessMissing)) ?? []).filter((name) => /^access.*\.log$/.test(name)).sort()

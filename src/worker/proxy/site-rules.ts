@@ -1,4 +1,4 @@
-// What the proxy does with the requests for one host and scheme, whether that goes into the table or into the configuration.
+// The rules for the requests to one host and scheme. Used both for the table and for a configuration without it.
 
 import { olderSite } from '../../api/http/older-site.ts'
 import type { Site, SiteRoute } from '../../api/http/site.ts'
@@ -7,7 +7,7 @@ import { routeHandlers } from './caddy-handlers.ts'
 import { type CaddyRoute, type Dialect, redirect } from './caddy-routes.ts'
 
 export interface Rule extends Pick<SiteRoute, 'path' | 'match'> {
-  /** If they give no answer, the next rule gets the request. */
+  /** If these do not respond, the next rule gets the request. */
   readonly handlers: readonly CaddyRoute[]
 }
 
@@ -17,7 +17,7 @@ export interface SiteRules {
   readonly refusesDots: boolean
 }
 
-/** A rule takes its path, and its path with this end. */
+/** A rule matches its path, and its path with this suffix. */
 export const PATH_ENDS = { exact: '', prefix: '*', folder: '/*' } as const
 
 /** On port 80, an https route redirects, unless its path also has an http route. */

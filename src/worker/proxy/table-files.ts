@@ -1,11 +1,11 @@
-// Turns a site into the files of the table, in which Caddy looks up each request (caddy-lookup.ts). Caddy can read the
-// content of a file only at a high cost, so an entry is the name of an empty file, alone in its folder:
+// Turns a site into the files of the "table", a folder tree in which Caddy looks up each request (caddy-lookup.ts). Reading a file's
+// content is expensive for Caddy, so an entry is stored as the name of an empty file, alone in its folder:
 //
 //   hosts/SCHEME/HOST/ENTRY   the first entry of a host; `+.example.com` for a wildcard, `+` for every host
 //   links/N/ID/ENTRY          all other entries, each spread over N levels of names. ID is a hash of the entry
 //   certificates/HOST         certificate and key
 //
-// An entry tests the path, may run a chain, and links to the next entry for either result. Linked entries never change,
+// An entry tests the path, may run a chain (chains.ts), and links to the next entry for either result. Linked entries never change,
 // so a request sees all old routes of its host or all new ones.
 
 import assert from 'node:assert'
@@ -27,7 +27,7 @@ export const ENTRY_FIELDS = ['dots', 'path', 'end', 'chain', 'yes', 'no'] as con
 export const NAME_MARK = '+'
 /** stands for a slash in a name */
 export const SLASH_MARK = '\\'
-/** Each level costs time in a lookup. The last number holds the longest path and the most values. */
+/** Possible folder depths of a linked entry. Each level slows a lookup. The largest fits the longest path with the most values. */
 export const LINK_LEVELS: readonly number[] = [1, 2, 8]
 
 type Entry = Readonly<Partial<Record<(typeof ENTRY_FIELDS)[number] | 'values', string>>>
@@ -84,7 +84,7 @@ export function tableFiles(site: Site, dialect: Dialect): TableFiles {
   return { files, chains }
 }
 
-/** How the entry of a host begins whose only rule has this chain and takes every path. The values follow. */
+/** The start of the entry of a host whose only rule uses this chain and matches every path. The values follow. */
 export function onlyEntryStart(chain: Chain): string {
   return entryText({ end: '*', chain: chain.id })
 }

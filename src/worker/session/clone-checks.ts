@@ -1,4 +1,4 @@
-// What a machine does about being a clone (api/clones.ts), apart from its session.
+// Detects that this machine is a clone of another node (api/clones.ts), and reports that to the managers.
 
 import { CLONE_REPORT_MS } from '../../api/clones.ts'
 import {
@@ -23,7 +23,7 @@ export interface CloneCheckOptions {
   readonly clock: Clock
 }
 
-/** It delays the start of a manager whose last address is silent, or that reaches no other manager. */
+/** Timeout of each check. It delays a manager's start if its last address is silent, or if it reaches no other manager. */
 const SILENCE_MS = 1_000
 const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>(['redirect'])
 
@@ -35,8 +35,8 @@ export function cloneError(nodeId: string): CodedError {
 }
 
 /**
- * Call this before the node's manager listens: two members with one id would break Raft's promises, and the clone of an only manager
- * meets no leader that could refuse it. Looks at the address that this node remembers as its own, and at the one that another manager has.
+ * Call this before the node's manager listens: two members with one id would break Raft's guarantees, and the clone of a sole manager meets
+ * no leader that could refuse it. Dials this node's own stored address, and the address that another manager has for it.
  * @throws {CodedError} NODE_CLONED
  */
 export async function requireNoOtherSelf(options: CloneCheckOptions, signal: AbortSignal): Promise<void> {
@@ -78,14 +78,14 @@ async function answersAt(
     if (!(error instanceof CodedError)) throw error
     if (error.code !== 'CONNECTION_TIMEOUT' || isUnreachable(error)) return false
   }
-  // Somebody listens there, and is slow.
+  // Something listens there but is slow, so try again with a longer timeout.
   const connection = await dialManager(dialer, { manager, path: '/session', isBusy: true, signal })
   if (connection instanceof CodedError) return false
   connection.close()
   return true
 }
 
-/** The first answer of another manager; empty if none comes in time. */
+/** The list of managers from the first other manager that answers; empty if none answers in time. */
 function askForManagers(options: CloneCheckOptions, signal: AbortSignal): Promise<readonly ManagerAddress[]> {
   const { nodeId, managers, dialer, clock } = options
   return withinTime(clock, SILENCE_MS, signal, async (limited) => {
@@ -114,7 +114,7 @@ async function managersFrom(connection: Connection): Promise<readonly ManagerAdd
   return (readFrame(bytes, KINDS) as Extract<ManagerMessage, { kind: 'redirect' }>).managers
 }
 
-/** A follower closes the connection at once. */
+/** Ignores a closed connection, since a follower closes it at once. */
 function sendIfOpen(connection: Connection, message: WorkerMessage): void {
   try {
     connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))

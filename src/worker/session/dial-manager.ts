@@ -5,15 +5,15 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Connection, Dialer, LeaderOnly } from '../../lib/net/connection.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
-/** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
+/** Longer for a busy leader: if all workers gave up early, it would only ever handle connections that are already abandoned. */
 const BUSY_DIAL_TIMEOUT_MS = 8_000
 
-/** When a node stream ends, a megabyte may still be on its way over a slow line. */
+/** Long, because a megabyte may still be in transit on a slow network when a node stream ends. */
 const STREAM_CLOSE_MS = 120_000
 
 export interface ManagerRoute {
   readonly manager: ManagerAddress
-  /** passes the connection on, because this node cannot reach `manager` itself */
+  /** a follower that relays the connection, because this node cannot reach `manager` directly */
   readonly via?: ManagerAddress | undefined
 }
 

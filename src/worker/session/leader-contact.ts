@@ -1,12 +1,12 @@
-// How long this worker has been without an answer of a leader, for tasks that must stop before managers start a successor
-// (`Task.stopAloneAfterMs`). The time counts from the sending of the last answered message, because the leader cannot have heard the
-// worker earlier. The worker's own stalls count too: the managers do not wait for them.
+// Tracks how long this worker has had no answer from a leader, for tasks that must stop before managers start a successor
+// (`Task.stopAloneAfterMs`). The time counts from when the last answered message was sent, because the leader cannot have received it
+// earlier. Stalls of the worker count too, since the managers' timeout keeps running.
 
 import { realClock } from '../../lib/time/awake-clock.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 
 export interface Contact {
-  /** `unsure`: the worker cannot know how long it has been alone, and still tries to reach a leader */
+  /** `unsure`: the worker cannot know how long it has been without a leader, and still tries to reach one */
   readonly kind: 'recent' | 'unsure' | 'lost'
   /** time until the contact is lost, unless a leader answers */
   readonly leftMs: number
@@ -39,7 +39,7 @@ export class LeaderContact {
     if (!last) return contact('unsure', this.#startMs + UNSURE_MS - nowMs)
     const leftMs = last.sentMs + limitMs - nowMs
     if (this.#clock.wallMs() - last.sentWallMs <= limitMs) return contact('recent', leftMs)
-    // Only the wall clock shows a suspension, but somebody may also have set it.
+    // Only the wall clock shows that the machine was suspended, but the jump may also mean that somebody has set the clock.
     last.suspectMs ??= nowMs
     return contact('unsure', Math.min(leftMs, last.suspectMs + UNSURE_MS - nowMs))
   }

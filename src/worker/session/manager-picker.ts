@@ -1,8 +1,8 @@
 // Chooses which manager the worker dials next, and when. The first attempt after a lost session is quick, because a killed leader is
-// replaced within half a second. After that, the delays grow and are randomized, so that a thousand workers do not connect at once.
-// Most rounds ask each manager for a connection only if it leads, which costs a follower no handshake. Every fourth round also accepts a
-// follower, which names the leader: the worker may not know that manager yet. The first rounds leave out the managers that would call.
-// If the worker cannot reach the leader that a follower has named, that follower passes the connection on.
+// replaced within half a second. Later delays grow and are randomized, so that a thousand workers do not connect at once.
+// Most rounds dial with `leaderOnly`, which saves a follower the handshake. Every fourth round also accepts a follower, which redirects
+// to a leader that the worker may not know yet. The first rounds skip managers that would announce their election on a standby
+// connection (standby-keeper.ts). If the worker cannot reach the leader that a follower has named, that follower relays the connection.
 
 import { type ManagerAddress, returnMs } from '../../api/dispatcher.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
@@ -13,8 +13,8 @@ import type { ManagerRoute } from './dial-manager.ts'
 export interface Attempt extends ManagerRoute {
   readonly delayMs: number
   /**
-   * Managers have named this one as their leader before and after a failed attempt. So it is probably alive but busy, for
-   * example with all other workers after an election.
+   * Managers named this manager as their leader both before and after a failed attempt. So it is probably alive but busy, for example with
+   * all other workers after an election.
    */
   readonly isBusy: boolean
   readonly leaderOnly?: LeaderOnly
@@ -26,7 +26,7 @@ const PAUSE_MS = { first: 50, max: 3_000 } as const
 /** Each attempt costs a manager about a millisecond, so in a large cluster the pauses grow with it. */
 const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
 const GROWTH = 1.4
-/** No wait may use up the time after which the node counts as down. */
+/** Upper limits for a pause and a timeout, as shares of the time after which the leader counts this node as down. */
 const SHARE_OF_RETURN = { pause: 0.4, timeout: 0.8 } as const
 /**
  * The worker follows this many redirects in a row without a delay. It delays further ones, because they mean that the
@@ -34,9 +34,9 @@ const SHARE_OF_RETURN = { pause: 0.4, timeout: 0.8 } as const
  */
 const QUICK_REDIRECTS = 2
 const ROUNDS_PER_QUESTION = 4
-/** Later rounds rely on no call, because a standby connection may have broken unnoticed. */
+/** Only this many rounds skip managers with a standby connection, because such a connection may have broken unnoticed. */
 const TRUSTING_ROUNDS = 2
-/** The worker waits this long in the leader's queue for each node that may stand before it. */
+/** The timeout grows by this much for each node, since all nodes may be ahead of this worker in the leader's queue. */
 const TIMEOUT_MS_PER_NODE = 10
 
 export class ManagerPicker {
@@ -46,7 +46,7 @@ export class ManagerPicker {
   #round: ManagerAddress[] = []
   #hint: Pick<Attempt, 'manager' | 'namedBy'> | undefined
   #relayed: Attempt | undefined
-  /** managers to ask for the leader before the round goes on */
+  /** managers to ask who the leader is, before the round continues */
   #questions: ManagerAddress[] = []
   /** the manager that has accepted the last connection */
   #reached: ManagerAddress | undefined
@@ -86,8 +86,8 @@ export class ManagerPicker {
   }
 
   /**
-   * Call this when an attempt has not reached its manager's machine or port. After one that has waited for its time limit, the other
-   * managers are asked for the leader at once: three rounds of such attempts would use up the time until the node counts as down.
+   * Call this when an attempt could not reach the manager's machine or port. After a timeout, the other managers are asked for the leader
+   * at once: three rounds with such timeouts would take so long that the node would count as down.
    */
   unreachable({ manager, namedBy }: Attempt, wasSlow: boolean, callers: readonly ManagerAddress[]): void {
     if (namedBy) {
@@ -131,7 +131,7 @@ export class ManagerPicker {
 
   /**
    * The manager to dial next, and the delay before that; undefined if no manager is known.
-   * @param callers the managers that call the worker if they win an election
+   * @param callers managers with a standby connection, on which they notify the worker if they win an election
    */
   next(callers: readonly ManagerAddress[] = []): Attempt | undefined {
     const [hint, relayed] = [this.#hint, this.#relayed]
@@ -143,7 +143,7 @@ export class ManagerPicker {
     return { ...hint, delayMs: this.#redirects++ < QUICK_REDIRECTS ? 0 : this.#pauseMs(), isBusy }
   }
 
-  /** The last one reached comes second: it may be the lost leader, but all standby connections may have broken unnoticed. */
+  /** Order: a manager with a standby connection, then the last one reached (standbys may have broken unnoticed), then the rest. */
   #likelyToAnswer(silent: ManagerAddress, callers: readonly ManagerAddress[]): ManagerAddress[] {
     const isOther = ({ address }: ManagerAddress): boolean => address !== silent.address
     const order = [...this.#shuffled(callers).filter(isOther), ...this.#shuffled(this.#managers).filter(isOther)]

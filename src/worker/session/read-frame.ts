@@ -1,4 +1,4 @@
-// The frame around each message from a manager, in a session and on a standby connection.
+// Decodes the envelope of a message from a manager, in a session or on a standby connection.
 
 import { DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
 import { decode } from '../../lib/encoding/codec.ts'

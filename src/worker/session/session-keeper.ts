@@ -1,5 +1,5 @@
-// Keeps a session with the leader: answers the call of a new one, or dials one manager after another and follows redirects. Starts again
-// when a session ends.
+// Keeps a session with the leader. It uses the standby connection on which a new leader has announced itself (a "call"), or dials one
+// manager after another and follows redirects. Starts again when a session ends.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -47,7 +47,7 @@ export class SessionKeeper {
   readonly #runId: string
   readonly #startMs: number
   #current: ManagerSession | undefined
-  /** ends the present wait, dial or session, because this manager leads now */
+  /** ends the current wait, dial or session, because this manager has announced that it is the leader */
   #onCall: (leader: ManagerAddress) => void = () => {}
 
   constructor(options: SessionKeeperOptions) {
@@ -74,7 +74,7 @@ export class SessionKeeper {
     }
   }
 
-  /** @returns undefined if the attempt has failed, or a manager has called in the meantime */
+  /** @returns undefined if the attempt has failed, or if a new leader has announced itself meanwhile */
   async #dial(signal: AbortSignal): Promise<ManagerConnection | undefined> {
     const { dialer, picker, clock } = this.#options
     const attempt = picker.next(this.#standbys.managers)
@@ -92,7 +92,7 @@ export class SessionKeeper {
       if (isUnreachable(connection))
         picker.unreachable(attempt, connection.code === 'CONNECTION_TIMEOUT', this.#standbys.managers)
       const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
-      // A follower turns such an attempt away in the middle of the handshake.
+      // A follower refuses a `leaderOnly` attempt in the middle of the handshake.
       const mayFollow = attempt.leaderOnly && connection.details.refused === true && !isUnreachable(connection)
       const reason = mayFollow ? `${manager.address} is not the leader, or does not run` : connection.message
       if (!over.signal.aborted) await this.#ended({ kind, reason }, manager, signal)
@@ -131,7 +131,7 @@ export class SessionKeeper {
   async #runSession(opened: ManagerConnection, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
     const { manager, via, connection } = opened
     const { picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
-    // A relayed session also tries a standby connection with the leader, which calls at once. So the relay ends when the way is open.
+    // A relayed session also dials a standby connection to the leader. Once that succeeds, the leader calls and the relay ends.
     const isOther = ({ nodeId }: ManagerAddress): boolean => via !== undefined || nodeId !== connection.peer?.nodeId
     picker.reached(opened)
     let welcome: Welcome | undefined
@@ -159,7 +159,7 @@ export class SessionKeeper {
       },
       onHeartbeat,
     })
-    // A leader whose cable is cut closes no connection, and its silence would show only after a heartbeat period.
+    // Switch at once: a leader that is cut off closes no connection, so its loss would show only after a heartbeat period.
     this.#onCall = (leader) => {
       if (isOther(leader)) session.drop(`${leader.address} ${via ? 'leads, and needs no relay' : 'leads now'}`)
     }

@@ -33,7 +33,7 @@ export type SessionEnd =
   | { readonly kind: 'lost'; readonly reason: string }
   /** Another session of this node has replaced this one. */
   | { readonly kind: 'replaced' }
-  /** Another machine is this node, and stays. */
+  /** Another machine has this node's identity, and the leader keeps that machine. */
   | { readonly kind: 'clone' }
   /** The cluster has removed this node, or its role has changed; `reason` says which. */
   | { readonly kind: 'removed'; readonly reason: string }
@@ -48,9 +48,9 @@ export interface SessionOptions {
   readonly welcomeTimeoutMs?: number | undefined
   /** time since the start of the worker */
   readonly runsMs: () => number
-  /** whether a task of this node stops without a leader */
+  /** whether this node has a task that must stop without contact to a leader */
   readonly isFenced: () => boolean
-  /** whether the worker would learn of another leader without noticing the silence of this one */
+  /** whether a new leader would announce itself on a standby connection, so that the worker need not detect this leader's loss */
   readonly wouldBeCalled: () => boolean
   readonly onWelcome: (welcome: Welcome) => void
   readonly onMessage: (message: AgentMessage) => void
@@ -61,7 +61,7 @@ export interface SessionOptions {
 }
 
 const WELCOME_TIMEOUT_MS = 3_000
-/** A fenced task counts its time from the last answered heartbeat, so its node takes no longer pause. */
+/** Longest heartbeat pause on a node with a fenced task, whose time limit counts from the last answered heartbeat. */
 const FENCED_PAUSE_MS = 2_500
 /**
  * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and more if the pause
@@ -69,7 +69,7 @@ const FENCED_PAUSE_MS = 2_500
  */
 const HEARTBEATS_PER_PERIOD = 5
 const MAX_UNANSWERED = 100
-/** Heartbeats in a row that need no answer, if the leader allows them. The worker notices a broken connection later by their pauses. */
+/** Number of heartbeats in a row that need no answer, if the leader allows it. A broken connection is noticed that much later. */
 const QUIET_BEATS = 3
 
 const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
@@ -149,7 +149,7 @@ export class Session {
     this.#quiet.left = 0
   }
 
-  /** Ends the session without a word to the manager. */
+  /** Ends the session without notifying the manager. */
   drop(reason: string): void {
     if (this.signal.aborted) return
     this.#finish({ kind: 'lost', reason })
@@ -238,7 +238,7 @@ export class Session {
 
   #beat(pauseMs: number = Math.min(OWN_PACE_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
     this.#heartbeat?.cancel()
-    // The leader's time goes on while this process stands still.
+    // Uses the real clock, since the leader's timeout keeps running while this process is stalled.
     this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
       if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {

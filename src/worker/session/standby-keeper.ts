@@ -1,4 +1,4 @@
-// Keeps an idle connection with each manager that does not lead. A manager that wins an election calls on it (manager/standbys.ts).
+// Keeps an idle connection to each follower. One that wins an election announces it there, with a "call" (manager/standbys.ts).
 
 import { isDeepStrictEqual } from 'node:util'
 import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../../api/dispatcher.ts'
@@ -18,7 +18,7 @@ export interface StandbyKeeperOptions {
   readonly dialer: Dialer
   readonly clock: Clock
   readonly random: Random
-  /** A manager has called; `take` returns the call. */
+  /** A manager has announced that it is the leader; `take` returns its connection. */
   readonly onCall: (manager: ManagerAddress) => void
 }
 
@@ -30,7 +30,7 @@ interface Standby {
 
 /** The attempts of all workers spread over this time, so that a manager makes about 50 handshakes a second at most. */
 const PAUSE_MS = { least: 1_000, perNode: 20 } as const
-/** The pause doubles after each failure up to this time, unless the cluster's size asks for more. */
+/** The pause doubles after each failure up to this time, unless the first pause is already longer. */
 const LONGEST_PAUSE_MS = 30_000
 const KINDS: ReadonlySet<string> = new Set([STANDBY_CALL.kind])
 
@@ -72,7 +72,7 @@ export class StandbyKeeper {
     }
   }
 
-  /** The last call, if its connection is still open. The caller then owns the connection, and must listen to it at once. */
+  /** The connection of the last call, if still open. Whoever takes it owns it, and must listen to it at once. */
   take(): ManagerConnection | undefined {
     const caller = this.#caller
     const connection = caller && this.#release(caller)
@@ -109,7 +109,7 @@ export class StandbyKeeper {
       connection.listen({
         onMessage: (bytes) => {
           if (!this.#standbys.has(standby) || !isCall(bytes)) return
-          // A manager calls only once on a connection, so one whose call is overtaken needs a new one.
+          // A manager calls only once per connection. So close that of an earlier call; a new one is then dialled.
           if (this.#caller !== standby) this.#caller?.connection?.close()
           this.#caller = standby
           this.#options.onCall(standby.manager)
@@ -117,7 +117,7 @@ export class StandbyKeeper {
         onClose: ({ code }) => {
           standby.connection = undefined
           if (this.#caller === standby) this.#caller = undefined
-          // Two machines with one identity would replace each other's connection without end.
+          // Back off after `replaced`: two machines with one identity would otherwise replace each other's connection forever.
           resolve(code !== SESSION_CLOSE.replaced)
         },
       })

@@ -1,5 +1,5 @@
-// The worker's part of a planned stop. The machine may be about to shut down, so the worker lets other tasks take the connections of its
-// own, and leaves a witness. It touches no container.
+// The worker's part of a planned stop. The machine may be about to shut down, so traffic is moved to tasks on other nodes, and a witness
+// (api/witness.ts) is started. No container is touched.
 
 import { setMaxListeners } from 'node:events'
 import { writesToMount } from '../../api/object-facts.ts'
@@ -15,7 +15,7 @@ import { QUIET_MS } from '../tasks/task-manager.ts'
 
 /** A process that outlives the worker. Its methods never throw. */
 export interface WitnessHost {
-  /** @returns whether a leader hears the witness */
+  /** @returns whether the witness has reached a leader */
   begin(order: WitnessOrder): Promise<boolean>
   dismiss(): Promise<void>
 }
@@ -42,7 +42,7 @@ export class Departure {
     this.#options = options
   }
 
-  /** Resolves when the tasks that other nodes bypass are idle, or after the limits. */
+  /** Resolves when the tasks that no longer get new connections are idle, or after the time limits. */
   async run(): Promise<void> {
     const { session, tasks, dataPlane, clock } = this.#options
     session.send({ kind: 'leaving' })

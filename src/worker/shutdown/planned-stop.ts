@@ -39,7 +39,7 @@ export class PlannedStop {
   sessionBegan(welcome: Welcome, session: Session): void {
     if (!this.#welcome) void this.#options.witness?.dismiss()
     this.#welcome = welcome
-    // A new session would otherwise count as the node's return.
+    // Repeat `leaving`, or the leader would take the new session as the node's return.
     if (this.#isDeparting && welcome.takesDepartures) session.send({ kind: 'leaving' })
   }
 

@@ -11,7 +11,7 @@ import { fromRecords, toRecords, type WorkerChange, type WorkerState, type Worke
 export interface LevelWorkerStorageOptions {
   readonly clock: Clock
   readonly log: Log
-  /** told when the disk is full; without it, writes then fail with WORKER_STORAGE_FAILED */
+  /** Notified when the disk is full. If absent, writes to a full disk fail with WORKER_STORAGE_FAILED. */
   readonly disk?: { full(): Promise<void> }
 }
 

@@ -45,7 +45,7 @@ export interface WorkerStorage {
 }
 
 const WORKER_FORMAT = 1
-/** Older versions refuse a key of another form, but ignore a status that no task has. */
+/** Stored as a status, because older versions refuse unknown keys but ignore the status of an unknown task. */
 const ENGINE_KEY = 'status/engine'
 
 export type RecordChange =

@@ -15,7 +15,7 @@ import { applyVolumeCommand, type NodeVolumes, unknownCommand } from '../volumes
 
 export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
 
-/** A node does not know the commands for a part that it lacks. */
+/** If a part is missing, its commands are refused as unknown. */
 export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
   readonly images?: NodeImages | undefined
@@ -39,14 +39,14 @@ export async function serveCommand(
       link = 'link' in command && command.link !== undefined ? known(parts.links).take(command.link) : undefined
       tunnel.sendNote({ kind: 'done', result: await apply(parts, command, tunnel, link ?? tunnel, running) })
     } catch (error) {
-      // After an abort, the closed tunnel tells the leader to try again. The other node must not take part of the bytes for all.
+      // After an abort, just close the tunnel, so the leader retries. A clean end would make the other node accept partial data.
       if (running.aborted) return
       tunnel.sendNote({ kind: 'failed', code: errorCode(error) ?? 'VOLUME_FAILED', message: errorMessage(error) })
     }
     link?.end()
     tunnel.end()
   })
-  // A tunnel with unread data outlives its connection.
+  // Check `isLost` too: a tunnel with unread data stays open after its connection is gone.
   while (!scope.signal.aborted && !tunnel.isLost) {
     await sleep(parts.clock, ALIVE_EVERY_MS, scope.signal)
     tunnel.sendNote({ kind: 'alive' })

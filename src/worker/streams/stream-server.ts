@@ -39,7 +39,7 @@ export class StreamServer {
       log.warn({ streamId, err: connection.message }, 'could not open a node stream')
       return
     }
-    // Links have a limit of their own, because a transfer can do without one.
+    // Links do not count here: they have their own limit, and a transfer also works without a link.
     const weight = request.kind === 'volume' && request.order.kind === 'link' ? 0 : 1
     const full = this.#streams >= STREAMS_MAX
     const source = (inner: AbortSignal) => (full ? exhausted() : streamSource(this.#options, request, inner))

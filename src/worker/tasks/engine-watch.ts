@@ -1,10 +1,10 @@
-// Stands in for an engine that has stopped or hangs. The node still sends heartbeats then, so the worker itself must tell the managers,
-// and look in the kernel which containers live on.
+// Handles an engine that has stopped or hangs. The node still sends heartbeats then, so the worker itself must tell the managers,
+// and check in the kernel which containers still run.
 //
-// - A task whose process has ended leaves the load balancers at once.
-// - The node gets no new tasks from the moment at which the connection is lost.
-// - When a restart would be over, the tasks without a process end. If nothing is left, the node is down.
-// - A worker that starts during the outage goes on with the stored description, if it finds a container that lives on.
+// - A task whose process has exited is removed from load balancing at once.
+// - The node gets no new tasks as soon as the connection to the engine is lost.
+// - After OUTAGE_MS, which is longer than a restart takes, tasks without a process are ended. If no task is left, the node is down.
+// - A worker that starts during the outage uses the stored node description, if it finds a container that still runs.
 
 import { isDeepStrictEqual } from 'node:util'
 import { type EngineOutage, OUTAGE_MS } from '../../api/engine-outage.ts'
@@ -42,7 +42,7 @@ interface Failure {
 }
 
 const LOOK_MS = 1_000
-/** Managers give a worker that has crashed little more than twice this time to return. */
+/** Timeout for the engine's first answer. Managers wait little more than twice this time for a crashed worker to return. */
 const FIRST_ANSWER_MS = 5_000
 const SILENT = `no answer within ${OUTAGE_MS / 1000}s`
 
@@ -53,11 +53,11 @@ export class EngineWatch {
   #stored: NodeDescription | undefined
   #isListed = false
   #asking: Promise<void> | undefined
-  /** from the loss of the engine's events until its next list */
+  /** set from the loss of the engine's event stream until its next list of containers */
   #lost: (Failure & EngineLoss) | undefined
-  /** from a request for the description until the next answer */
+  /** set from a request for the description until the next answer */
   #unanswered: Failure | undefined
-  /** tasks whose process was missing at the last look */
+  /** tasks whose process was missing at the last check */
   #missing: ReadonlySet<string> = new Set()
   #facts: EngineFacts = {}
 
@@ -65,7 +65,7 @@ export class EngineWatch {
     this.#options = options
   }
 
-  /** What belongs into the node's description. */
+  /** The fields to add to the node's description. */
   get facts(): EngineFacts {
     return this.#facts
   }
@@ -74,7 +74,7 @@ export class EngineWatch {
     this.#stored = stored
   }
 
-  /** The engine's description, or its last one. Only the first call may fail or take long: a starting engine restores its containers. */
+  /** The engine's description, or the last known one. Only the first call may fail, or wait long for an engine that is starting. */
   async describe(): Promise<NodeDescription> {
     if (this.#last) this.#asking ??= this.#ask()
     else this.#last = await this.#first()
@@ -110,7 +110,7 @@ export class EngineWatch {
     this.#look()
   }
 
-  /** Call this before the task manager gets the list, so that the successors of ended tasks can come to this node. */
+  /** Call this before the task manager gets the list, so that successors of ended tasks can be scheduled on this node. */
   onList(): void {
     this.#isListed = true
     this.#lost = undefined
@@ -130,7 +130,7 @@ export class EngineWatch {
     }
   }
 
-  /** Without a living container, the node stays silent and is soon down: after a reboot, nothing would show that its tasks have ended. */
+  /** Returns the stored description if a container still runs. Otherwise, as after a reboot, the node stays silent and goes down. */
   #goOnWithout(reason: string, awayMs: number): NodeDescription | undefined {
     const { executor, clock, log } = this.#options
     const containers = this.#tasks?.lastKnown().flatMap((known) => reportedContainer(known) ?? []) ?? []
@@ -189,14 +189,14 @@ export class EngineWatch {
     }
     const fates = seen.map(({ known, runs }) => [known.taskId, outcomeWithoutEngine(known, runs, lost)] as const)
     const isEmpty = fates.every(([, outcome]) => outcome !== 'unsettled') && (lost?.isShuttingDown || !hasAttachments())
-    // The id of an ended process may be given to another one.
+    // Once down, the node stays down until the engine returns, because the pid of an ended process may be reused.
     const isDown = isEmpty || this.#facts.EngineOutage === 'no-containers'
     this.#tell({ EngineOutage: isDown ? 'no-containers' : outage, EngineProblem: overdue.reason })
     for (const [taskId, outcome] of fates)
       if (outcome !== 'unsettled' && outcome !== 'idle') tasks.giveUp(taskId, outcome, ERRORS[outcome])
   }
 
-  /** Managers of all versions send no connections to a running task with an error. A working engine gets one look to report the end. */
+  /** Sets an error on tasks without a process, so that they get no traffic. A connected engine has one round to report the exit. */
   #markEnded(tasks: Tasks, seen: readonly { readonly known: LastKnown; readonly runs: boolean | undefined }[]): void {
     const missing = new Set<string>()
     for (const { known, runs } of seen) {
@@ -220,7 +220,7 @@ export class EngineWatch {
   }
 }
 
-/** The container of a running task, as far as its status tells. */
+/** Reconstructs the container of a running task from the task's status. */
 function reportedContainer({ taskId, status }: LastKnown): ObservedContainer | undefined {
   const { ContainerID: containerId, PID: pid = 0 } = status.container ?? {}
   if (status.state !== 'running' || !containerId) return undefined

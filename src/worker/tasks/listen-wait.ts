@@ -8,9 +8,9 @@ import type { ObservedContainer } from '../executor.ts'
 
 export interface Listening {
   readonly ports: readonly number[]
-  /** since the worker has first seen the container run */
+  /** time since the worker first saw the container run */
   readonly ageMs: number
-  /** since the ports have last changed */
+  /** time since the ports last changed */
   readonly steadyMs: number
 }
 
@@ -21,7 +21,7 @@ export type ListenWait =
 
 const WAITS: ListenWait = { kind: 'waits' }
 const OVER: ListenWait = { kind: 'over', missed: [] }
-/** Limits of the wait for any port, if an older node has not told the predecessor's. The program may never listen, so they are short. */
+/** How long to wait for any port if an older node has not reported the predecessor's ports. Short: the program may never listen. */
 const GUESS_MS = { withClients: 10_000, restarted: 2_000 }
 
 export function listenWait(task: Task, container: ObservedContainer, listening: Listening): ListenWait {
@@ -43,9 +43,9 @@ export function listenWait(task: Task, container: ObservedContainer, listening: 
   if (missing.some((port) => published.includes(port))) return WAITS
 
   const isExposed = (port: number): boolean => exposed.includes(port)
-  // The image itself says that the port has moved.
+  // The program listens on another exposed port, and the old ports are no longer exposed, so the port has changed on purpose.
   if (others.some(isExposed) && !missing.some(isExposed)) return OVER
-  // The worker does not know which port a route names, so a back end waits for all.
+  // The worker does not know which port a route uses, so an HTTP back end waits for all ports.
   const mayHaveMoved = missed.length === 0 ? ports.length > 0 : !task.httpRole && !others.every(isRandom)
   return mayHaveMoved && steadyMs >= MOVED_AFTER_MS ? { kind: 'over', missed } : WAITS
 }

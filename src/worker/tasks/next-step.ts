@@ -22,11 +22,11 @@ export interface TaskView {
   readonly drain: 'none' | 'due'
   /** undefined: the task may run without a leader */
   readonly contact?: Contact['kind'] | undefined
-  /** the phases whose hooks the task has, and that are not known to have ended */
+  /** the phases in which the task has hooks that are not known to have ended */
   readonly dueHooks?: readonly HookPhase[]
   /** the container of a `pre_start` step may exist, and may be writing to the task's volumes */
   readonly hasStep?: boolean
-  /** the program does not listen yet where its predecessor did */
+  /** the program does not yet listen on the ports that its predecessor used */
   readonly awaitsPorts?: boolean
   /** a failing health check only takes the task out of traffic */
   readonly checksReadiness?: boolean
@@ -41,7 +41,7 @@ export type Step =
   | { readonly kind: 'report'; readonly state: TaskState; readonly message: string; readonly error: string }
   | { readonly kind: 'prepare' }
   | { readonly kind: 'start'; readonly container: ObservedContainer }
-  /** `why`: the reason of the stop that follows `pre_stop` */
+  /** `why`: the reason for the stop that follows `pre_stop` */
   | {
       readonly kind: 'hooks'
       readonly container: ObservedContainer
@@ -79,7 +79,7 @@ function needsSteps(view: TaskView): boolean {
   return isWanted && isCreated && !isTerminal(status.state) && status.error === '' && isDue(view, 'pre_start')
 }
 
-/** Managers do not wait for a task that they have given up or that is fenced, so its successor may be about to start. */
+/** No `pre_stop` for a task that is fenced or given up: managers do not wait for it, so its successor may be about to start. */
 function runsPreStop(view: TaskView): boolean {
   const { status, contact } = view
   return isDue(view, 'pre_stop') && contact !== 'lost' && status.error !== ALONE && !isTerminal(status.state)
@@ -100,8 +100,8 @@ function containerStep(view: TaskView): Step {
   }
   const running = typeof container === 'object' && container.state === 'running'
   if (isTerminal(status.state)) return running ? stop(container) : REST
-  // The reason is stored before the stop, so that neither a restart of the worker nor a new session makes it a normal exit.
-  // The error of a task that is still starting is that of a hook.
+  // The error is stored before the stop, so that the stop does not look like a normal exit after a worker restart or in a new session. An
+  // error on a task that is still starting comes from a hook.
   if (status.error === ALONE || (status.state === 'starting' && status.error !== '')) {
     if (container === 'unknown') return REST
     return running ? stop(container) : failure(status, status.error)
@@ -187,7 +187,7 @@ function whileRunning(view: TaskView): Step {
   }
 }
 
-/** A check that succeeds during `pre_stop` does not bring the task back. */
+/** An unhealthy task stays unhealthy even if a check succeeds during `pre_stop`. */
 function isUnhealthy(view: TaskView, container: ObservedContainer): boolean {
   return failsLiveness(view, container) || (view.unhealthy && container.hasPreStop === true)
 }

@@ -9,7 +9,7 @@ import type { EngineFacts } from './engine-watch.ts'
 
 export interface NodeDescriberOptions {
   readonly describe: () => Promise<NodeDescription>
-  /** What is added to the description, and must not wait for the engine. */
+  /** Fields that are added to the description without waiting for the engine. */
   readonly facts: () => EngineFacts
   /** Called when the description has changed, but not for the first one. */
   readonly onChange: () => void
@@ -36,7 +36,7 @@ export class NodeDescriber {
     return this.#description && { ...this.#description, ...this.#options.facts() }
   }
 
-  /** Call this when `facts` returns something else. */
+  /** Call this when the result of `facts` has changed. */
   changed(): void {
     if (this.#description) this.#options.onChange()
   }

@@ -1,5 +1,5 @@
-// What a worker knows by itself about the data that slots return to: the mounts of its tasks. It knows neither the cluster's labels nor the
-// services without a task here, so this stands in only when no manager can be asked. Pure.
+// Finds the volumes and bind mounts that tie slots to this node, from the mounts of its tasks. The worker knows neither the cluster's
+// labels nor services without a task here, so this is only a fallback for when no manager can be asked. Pure.
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
@@ -16,7 +16,7 @@ export interface OwnData {
 /**
  * Ended tasks count too, because a task stops before the last part of its volume is sent. A move leaves the volume empty or removes it.
  * Each name appears once.
- * @param volumes the engine's; undefined if it does not answer, and so may have any
+ * @param volumes the engine's volumes; undefined if it does not answer, in which case every volume counts as present
  */
 export function ownData(
   tasks: readonly Task[],

@@ -1,5 +1,5 @@
-// Follows the TCP ports on which one running container listens. No event tells of a new listener, so it looks: often while the task waits
-// for its ports, and otherwise less often the longer the task runs. A look is costly, so one that can show nothing new is left out.
+// Tracks the TCP ports on which one running container listens. No event reports a new listener, so it polls: often while the task waits for
+// its ports, then less often as the task ages. Reading the ports is costly, so it is skipped if nothing seems changed.
 
 import { LIMITS } from '../../api/limits.ts'
 import { mayBeRandom } from '../../api/listening.ts'
@@ -18,12 +18,12 @@ export interface PortWatchOptions {
   readonly clock: Clock
 }
 
-/** The pause between two looks is this share of the time so far, within the limits. */
+/** The pause between two polls is this share of the elapsed time, within the limits. */
 const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
   running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
-/** While a program sets itself up, it may replace one listener by another, which the count of its sockets does not show. */
+/** For this time, ports are always read: a starting program may replace a listener without changing its number of sockets. */
 const SETUP_MS = 60_000
 
 export class PortWatch {
@@ -61,7 +61,7 @@ export class PortWatch {
     }
   }
 
-  /** Call this when the task begins to count as running. After a long start, the last look may be old. */
+  /** Call this when the task becomes `running`. Polls quickly again, since the last poll may be old after a long start. */
   hurry(): void {
     this.#sinceMs = this.#options.clock.nowMs()
     if (this.#timer) this.#lookIn(PACE.running.leastMs)
@@ -118,7 +118,7 @@ export class PortWatch {
       this.#missed = this.#missed.filter((port) => !ports.includes(port))
     }
     if (wasWaiting) {
-      // A container that has ended cannot be seen, and a busy engine tells of its end seconds later. It must not count as running meanwhile.
+      // No ports are visible once the container has exited, which a busy engine reports seconds later. The task keeps waiting meanwhile.
       const listening = { ports: ports ?? [], ageMs, steadyMs: nowMs - this.#changedMs }
       const wait = listenWait(task, container, listening)
       this.#isWaiting = wait.kind === 'waits'
@@ -130,8 +130,8 @@ export class PortWatch {
 }
 
 /**
- * Each change costs an entry in the Raft log, so a random port that replaces another one is none. Neither is the end of the last listener:
- * the program is about to exit, and its successor needs to know the ports.
+ * Whether to report the ports. Each report costs an entry in the Raft log, so one random port replacing another is ignored. So is the
+ * closing of the last listener: the program is about to exit, and its successor needs to know the ports.
  */
 function isNews(ports: readonly number[], known: readonly number[] | undefined): boolean {
   if (!known) return true

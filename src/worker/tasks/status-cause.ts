@@ -1,5 +1,5 @@
-// Decides which of the engine's facts about a container explain its task's state. They go into the task's status, which all managers
-// store, so the output of a health check loses its secrets and is cut here.
+// Decides which of the engine's facts about a container explain its task's state. They go into the task's status, which all managers store,
+// so the output of a health check is masked for secrets and truncated here.
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
@@ -54,7 +54,7 @@ export function secretsOf(task: Task, resolved: ResolvedTask | undefined): reado
   if (!specs || specs.some(({ Data }) => Data === undefined)) return undefined
   return specs.flatMap(({ Data = '', Templating }) => {
     const text = Buffer.from(Data, 'base64').toString()
-    // A template can only add the task's other secrets to its own text.
+    // Mask the literal parts of a template. Its actions can insert only the task's other secrets, which are masked anyway.
     return Templating ? text.split(TEMPLATE_ACTION) : [text]
   })
 }
@@ -62,9 +62,9 @@ export function secretsOf(task: Task, resolved: ResolvedTask | undefined): reado
 function checkOf(state: TaskState, view: CauseView): FailedCheck | undefined {
   const { status, container, unhealthy, isNotReady, secrets } = view
   const reported = status.cause?.HealthCheck
-  // Checks during a stop fail because of the stop, so the one that has led to it stays.
+  // Checks fail during a stop because of the stop itself, so keep the check that was reported before.
   if (unhealthy || isTerminal(status.state) || state === 'shutdown') return reported
-  // The first output stays, because a task may be out of traffic for days, and each new one would be stored.
+  // Keep the first output: a task may be out of traffic for days, and every new output would have to be stored.
   if (isNotReady) return reported ?? (container?.failedCheck && shownCheck(container.failedCheck, secrets()))
   // A program that crashes before its first successful check has not failed because of the check.
   const awaitsCheck = state === 'starting' && status.error === '' && container?.state !== 'exited'
@@ -72,14 +72,14 @@ function checkOf(state: TaskState, view: CauseView): FailedCheck | undefined {
   return container?.failedCheck ? shownCheck(container.failedCheck, secrets()) : reported
 }
 
-/** The check as managers may store it. Without the task's secrets, it has no output. */
+/** The check with its output masked and truncated. If the task's secrets are unknown, the output is dropped. */
 function shownCheck(check: FailedCheck, secrets: readonly string[] | undefined): FailedCheck {
   if (secrets === undefined) return { ...check, Output: '' }
   const mask = new SecretMask(secrets)
   const masked = mask.apply(check.Output)
   const isCut = Buffer.byteLength(check.Output) >= ENGINE_OUTPUT_BYTES
   const safe = isCut ? masked.slice(0, Math.max(0, masked.length - mask.longest - '...'.length)) : masked
-  // Programs print their error last.
+  // Keep the end, because programs print their error last.
   const characters = [...safe.trim()]
   const most = LIMITS.checkOutputCharacters
   return { ...check, Output: (characters.length > most ? ['…', ...characters.slice(1 - most)] : characters).join('') }

@@ -79,7 +79,7 @@ interface Entry {
   retry: Timer | undefined
   /** the next check of the contact with a leader, for a task that needs it */
   watch: Timer | undefined
-  /** set while the container of a task runs that may get traffic */
+  /** set while the task's container runs and may get traffic */
   ports: PortWatch | undefined
 }
 
@@ -95,7 +95,7 @@ export const QUIET_MS = 500
 /** No timer shows that the machine was suspended, so the contact with a leader is checked at least this often. */
 const CONTACT_LOOK_MS = 1_000
 
-/** How often a `pre_stop` that finds no engine is tried again, before the task stops without it. */
+/** How often `pre_stop` is retried while the engine does not answer, before the task stops without it. */
 const PRE_STOP_RETRIES = 3
 
 /** Key in `#waiting` for callers that wait until this node has no task left. */
@@ -123,7 +123,7 @@ export class TaskManager implements ContainerWatcher {
   #confirmed = false
   #isHeld = false
   #withdrawalMaxMs = WITHDRAWAL_MAX_MS
-  /** An older leader drops the ports from a status, and no later leader would ask for that status again. */
+  /** Ports are reported only to a leader that stores them. An older one drops them, and no later leader would ask for them again. */
   #leaderKeepsPorts = false
 
   constructor(options: TaskManagerOptions) {
@@ -211,8 +211,8 @@ export class TaskManager implements ContainerWatcher {
   }
 
   /**
-   * Call this when the worker is about to stop. It begins no further step and reports no further end: a task that fails because its
-   * machine shuts down would wait for its restart delay, and could return to this node.
+   * Call this when the worker is about to stop. No further step begins and no further exit is reported: a task that fails because its
+   * machine shuts down would wait for its restart delay, and could be scheduled on this node again.
    */
   hold(): void {
     this.#isHeld = true
@@ -271,7 +271,7 @@ export class TaskManager implements ContainerWatcher {
     const seen = new Map(containers.map((container) => [container.taskId, container]))
     for (const container of containers) this.#observe(container)
     for (const entry of this.#sorted()) {
-      // The result of a running step may be newer than the list. But a step that fails has no result, and no other list follows.
+      // A running step's result may be newer than the list. An `unknown` container is set anyway, since a failed step has no result.
       if (!seen.has(entry.taskId) && (!entry.performing || entry.container === 'unknown')) entry.container = 'absent'
       this.#changed(entry)
     }
@@ -312,7 +312,7 @@ export class TaskManager implements ContainerWatcher {
     this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
   }
 
-  /** Ends a task without its engine. A container that the engine shows later is stopped. */
+  /** Ends a task while the engine does not answer. If the engine shows its container later, the container is stopped. */
   giveUp(taskId: string, state: 'shutdown' | 'failed' | 'rejected', error: string): void {
     const entry = this.#entries.get(taskId)
     if (!entry || this.#isHeld) return
@@ -445,7 +445,7 @@ export class TaskManager implements ContainerWatcher {
       entry.ports = undefined
       return
     }
-    // A worker that has lost its statuses first catches up with its container.
+    // A worker that has lost its statuses must first advance the status to match the running container.
     if (compareTaskStates(status.state, 'starting') < 0) return
     const { executor, clock } = this.#options
     entry.ports ??= new PortWatch({ task, container, status, clock, executor, onChange: () => this.#poke(entry) })
@@ -476,7 +476,7 @@ export class TaskManager implements ContainerWatcher {
       desired: desiredOf(entry),
       status: entry.status,
       container: entry.container,
-      // The stored tasks may be older than the cluster's, and a task that has run and is forgotten must not run again.
+      // Prepare only after the complete assignments: a stored task may have run and been removed since, and must not run again.
       dependencies:
         waits && (!this.#confirmed || this.#options.resolve(entry.task!) === undefined) ? 'missing' : 'present',
       unhealthy: entry.unhealthy,
@@ -538,7 +538,7 @@ export class TaskManager implements ContainerWatcher {
     }
   }
 
-  /** Reports what has changed without a change of state, such as a failed check, a new port, or late news of a kill for memory. */
+  /** Reports changes that leave the state as it is, such as a failed check, a new port, or an OOM kill that was noticed late. */
   #reportNews(entry: Entry): void {
     const { task, status, container } = entry
     if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
@@ -653,7 +653,7 @@ export class TaskManager implements ContainerWatcher {
     if (code === 'STEP_ABORTED') return
     if (step.kind === 'hooks' && this.#endsHooks(entry, step.phase, error)) return
     const final = code === 'TASK_FAILED' && (step.kind === 'prepare' || step.kind === 'start')
-    // A worker that stops no longer hears the container's exit code. Its next start finds the failure, as after a crash.
+    // A stopping worker would miss the container's exit code. So leave the failure for its next start to find, as after a crash.
     if (final && step.kind === 'start' && this.#scope.signal.aborted) return
     if (final) {
       if (!isTerminal(entry.status.state)) this.#report(entry, failure(entry.status, errorMessage(error)))
@@ -707,7 +707,7 @@ export class TaskManager implements ContainerWatcher {
 
 const RANK = { created: 0, running: 1, exited: 2 } as const
 
-/** Managers take only a later status of the same state. One millisecond is enough, and users still see since when the state lasts. */
+/** Managers accept a status with the same state only if it is newer. Adding just 1 ms keeps the time at which the state began. */
 function later(status: TaskStatus): TaskStatus {
   return { ...status, timestamp: formatTime(parseTime(status.timestamp) + 1) }
 }
@@ -734,7 +734,7 @@ function hasEndpoint({ task }: Entry): boolean {
   return task?.attachments.some(({ addresses }) => addresses.length > 0) === true
 }
 
-/** An engine that restarts calls every container `starting` again, so only a check that passes brings a task back. */
+/** A restarted engine reports every container as `starting` again, so only a successful check makes a task ready again. */
 function failsReadiness({ task, status, container }: Entry): boolean {
   if (!checksReadiness(task?.serviceLabels)) return false
   const health = typeof container === 'object' && container.state === 'running' ? container.health : undefined

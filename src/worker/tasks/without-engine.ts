@@ -1,5 +1,5 @@
-// Decides what becomes of a task while its engine says nothing about it. Only the kernel then shows whether a container runs, and nothing
-// shows its exit code. Pure.
+// Decides what happens to a task while the engine does not answer. Then only the kernel shows whether a container runs, and its exit code
+// is unknown. Pure.
 
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
@@ -11,7 +11,7 @@ export interface LastKnown {
   /** undefined if the managers do not list the task */
   readonly task: Task | undefined
   readonly status: TaskStatus
-  /** as the engine has last shown it */
+  /** the container as the engine last reported it */
   readonly container: ObservedContainer | undefined
   /** this process has asked the engine to start the container */
   readonly hasTriedStart: boolean
@@ -43,13 +43,13 @@ export function outcomeWithoutEngine(
   const hasBegun = isCreated ? hasTriedStart : compareTaskStates(status.state, 'starting') >= 0
   const mayRun = hasBegun && (isCreated || !container) && !loss?.isShuttingDown
   if (mayRun && (status.state === 'running' || writesToMount(task))) return 'unsettled'
-  // An engine without live-restore would call the task failed too.
+  // The task may have completed, so wait for its exit code. But an engine without live-restore would report a failure anyway.
   if (hasBegun && mayComplete(task) && loss?.hasLiveRestore !== false) return 'unsettled'
   if (!isToRun(task.desiredState)) return 'shutdown'
   return hasBegun ? 'failed' : 'rejected'
 }
 
-/** Whether the exit code decides if the work is done again, as for a migration. */
+/** Whether the exit code decides if the task runs again, as for a job or a migration. */
 function mayComplete({ jobIteration, spec }: Task): boolean {
   return jobIteration !== undefined || (spec.RestartPolicy?.Condition || 'any') !== 'any'
 }

@@ -1,4 +1,4 @@
-// Finds the folder of a container's cgroup. The kernel names it, so the engine's cgroup driver and parent do not matter.
+// Finds the folder of a container's cgroup. The path comes from /proc, so the engine's cgroup driver and parent do not matter.
 
 import { join } from 'node:path'
 
@@ -14,7 +14,7 @@ export interface CgroupTexts {
   readonly mounts: string
 }
 
-/** @param controller its name in version 1, which has priority on a machine with both; undefined if no mount shows the cgroup */
+/** undefined if no mount has the cgroup. @param controller its name in cgroup v1, which is preferred if the machine has both */
 export function cgroupFolder(
   { membership, mounts }: CgroupTexts,
   containerId: string,

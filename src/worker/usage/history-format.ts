@@ -1,4 +1,4 @@
-// The bytes in which a node keeps its history of usage: the format's number, a SHA-256 of the rest, and the rest in MessagePack.
+// File format of a node's usage history: the format's number, a SHA-256 of the body, and the body in MessagePack.
 
 import { createHash } from 'node:crypto'
 import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
@@ -12,7 +12,7 @@ export interface SavedHistory {
   readonly history: StoredHistory
 }
 
-/** Other tiers or fields of a Track need another number. */
+/** Raise this number when the tiers or fields of a Track change. */
 const FORMAT = 1
 const BODY_AT = 1 + 32
 

@@ -7,7 +7,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Field, stepBefore, type Track } from './track.ts'
 import type { Owner, UsageHistory } from './usage-history.ts'
 
-/** The node's steps that make one step of the window, and how many of their seconds have samples. */
+/** The range of the node's steps that forms one step of the query's window, and how many of its seconds have samples. */
 interface Span {
   readonly first: number
   readonly last: number
@@ -57,7 +57,7 @@ export function* historyRows(
   return rows
 }
 
-/** The function returns undefined for a service that does not count. */
+/** Returns a function that gives a service's stack, or undefined if the query does not select the service. */
 function stackFinder({ services, removed }: UsageQuery): (owner: Owner) => string | undefined {
   const stacks = new Map(services)
   const existing = new Set(removed?.existing)
@@ -66,14 +66,14 @@ function stackFinder({ services, removed }: UsageQuery): (owner: Owner) => strin
     (removed && !existing.has(serviceId) && (removed.stack ?? stack) === stack ? stack : undefined)
 }
 
-/** The node's axis may differ from the leader's clock by any amount, so each step of the window takes the node's nearest one. */
+/** The node's time axis may differ from the leader's clock by any amount, so each window step maps to the node's nearest step. */
 function spansOf(watched: Track, { nowMs: leaderMs, stepMs, steps }: UsageWindow, nowMs: number): readonly Span[] {
   const newest = stepBefore(nowMs, stepMs)
   const end = Math.floor(leaderMs / stepMs) + Math.round((nowMs - leaderMs) / stepMs)
   return Array.from({ length: steps }, (_, at) => {
     const step = end - (steps - 1 - at)
     const first = Math.min(step, newest)
-    // The last step always reaches to the present: a node that is a little behind or ahead must not be absent from it.
+    // The last step always extends to the present, so that a node whose clock is slightly off is not missing from it.
     const last = step === end ? newest : first
     return { first, last, seconds: watched.read('seconds', stepMs, first, last) }
   })
@@ -107,7 +107,7 @@ function* columnsOf(
   return {
     Cores: yield* column(AMOUNT_OF.Cores),
     MemoryBytes: means,
-    // Young tasks are sampled between the others, so no sample may have seen the sum that the mean implies.
+    // New tasks are sampled at other times than the rest, so the sampled peak can be lower than the mean.
     PeakMemoryBytes: peaks.map((peak, at) => (peak === null ? null : Math.max(peak, means[at]!))),
     ReceivedBytesPerSecond: yield* column(AMOUNT_OF.ReceivedBytesPerSecond),
     SentBytesPerSecond: yield* column(AMOUNT_OF.SentBytesPerSecond),

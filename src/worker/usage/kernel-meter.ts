@@ -17,9 +17,9 @@ const NO_TRAFFIC = { receivedBytes: 0, sentBytes: 0 }
 export class KernelMeter implements Meter {
   readonly #proc: string
   #buffer = Buffer.allocUnsafe(16 * 1024)
-  /** The machine has several mounts for each container, so the list is long. It is read again only after a failure. */
+  /** Cached mountinfo, which is long because each container adds several mounts. It is read again only after a failure. */
   #mounts: string | undefined
-  /** Until then, an absent process may be one that swarmd cannot see. */
+  /** Until a container's process has been seen, a missing process may only mean that swarmd is in another pid namespace. */
   #hasSeenProcess = false
 
   constructor(proc = '/proc') {
@@ -58,7 +58,7 @@ export class KernelMeter implements Meter {
     if (memory.version === 2 && !this.#text(join(memory.path, 'cgroup.controllers')).includes('memory'))
       throw unreadable('the kernel does not count memory: enable its cgroup controller (cgroup_enable=memory)')
     const devices = join(process, 'net/dev')
-    // Each network namespace has an inode of its own for this file. The link ns/net would need the right to trace the process.
+    // This file has a separate inode in each network namespace. Reading the link ns/net would need ptrace permission.
     const isOnHost = statSync(devices).ino === statSync(join(this.#proc, 'self/net/dev')).ino
     return {
       ageMs: this.#ageMs(process),

@@ -1,5 +1,5 @@
-// Tells a node that is out of memory from a task at its own limit. The engine reports both alike, and on cgroup v2 it misses some
-// kills. A container's counters vanish with its cgroup, so the kernel's log is the only witness.
+// Distinguishes a node that is out of memory from a task that has reached its own limit. The engine reports both alike, and on cgroup v2 it
+// misses some kills. A container's counters vanish with its cgroup, so only the kernel's log has the facts.
 
 import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
@@ -29,10 +29,10 @@ interface Kill {
 /** A record of /dev/kmsg with the summary of `dump_oom_victim` in mm/oom_kill.c. Only the kernel writes priorities below 8. */
 const KILL = /^[0-7],\d+,(\d+),[^;\n]*;oom-kill:constraint=.*?(?:,oom_memcg=([^,\n]*))?,task_memcg=([^,\n]*),task=/gm
 const RECORD_BYTES = 8192
-/** for one look, in case the log is flooded */
+/** Limit for one poll, in case the log is flooded. */
 const MAX_READS = 50_000
 const MAX_KILLS = 1_000
-/** Both must hold: ZFS leaves little available without harm, and one task at its limit waits for memory too. */
+/** Both must hold: with ZFS, little available memory is normal, and a single task at its limit also causes memory stalls. */
 const THRASHING = { availableShare: 0.05, stalledPercent: 10 } as const
 
 export class MemoryWatch {
@@ -94,7 +94,7 @@ export class MemoryWatch {
     try {
       this.#file ??= openSync(kernelLog, constants.O_RDONLY | constants.O_NONBLOCK)
       const found = [...this.#records(this.#file).matchAll(KILL)]
-      // The log's clock drifts from the uptime, so it dates only what nobody has seen arrive.
+      // The log's clock drifts from the uptime, so its timestamps are used only in the first read. Later kills get the current time.
       const uptimeMs = isFirst ? numberIn(this.#procText('uptime'), /^([\d.]+)/) * 1e3 : 0
       const kills = found.map(([, micros, limited, victim = '']): Kill => {
         return { atMs: clock.nowMs() - Math.max(0, uptimeMs - Number(micros) / 1e3), limited, victim }
@@ -126,7 +126,7 @@ export class MemoryWatch {
     return text
   }
 
-  /** Empty if the kernel lacks the file, as one without pressure stall information does. */
+  /** Empty if the file is missing, as pressure/memory is on a kernel without pressure stall information. */
   #procText(name: string): string {
     try {
       return readFileSync(join(this.#options.proc ?? '/proc', name), 'latin1')

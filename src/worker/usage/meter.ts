@@ -21,7 +21,7 @@ export interface Gauge {
 }
 
 export interface Meter {
-  /** @throws CONTAINER_ENDED; any other error tells users why the container's files are out of reach */
+  /** @throws CONTAINER_ENDED; any other error has a message for users that says why the container's files cannot be read */
   gauge(container: Pick<ObservedContainer, 'containerId' | 'pid'>): Gauge
 }
 

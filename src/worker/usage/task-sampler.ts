@@ -1,10 +1,10 @@
-// Turns the readings of one container into its present rates, and into what it has used between two samples.
+// Turns the readings of one container into its current rates, and into what it has used between two samples.
 
 import type { UsageValues } from '../../api/observe/usage.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Counters, type Gauge, NO_COUNTS, type Reading } from './meter.ts'
 
-/** What a task has used in an interval. Its memory is that at the end. */
+/** What a task has used in an interval. `memoryBytes` is the value at the interval's end. */
 export interface Use extends Reading {
   readonly durationMs: number
 }
@@ -13,7 +13,7 @@ interface Point extends Counters {
   readonly atMs: number
 }
 
-/** A rate over a shorter time would show the scheduler's slices. */
+/** A rate over a shorter time would be distorted by the CPU scheduler's time slices. */
 export const RATE_MIN_MS = 500
 /** A rate covers at least this time once the task is old enough, however often somebody asks. */
 const RATE_MS = 5_000
@@ -23,10 +23,10 @@ export class TaskSampler {
   readonly #countsFromMs: number
   #gauge: Gauge | undefined
   #last: { readonly reading: Reading; readonly roundMs: number } | undefined
-  /** sums of the uses, which never fall; the first is the start of the present rates */
+  /** running totals of the uses; the current rates are computed from the first and the last point */
   #points: Point[] = []
   #failure: { readonly reason: string; readonly sinceMs: number; readonly lastMs: number } | undefined
-  /** The kernel knows this before the engine does. */
+  /** Whether the container has exited. The kernel shows this before the engine reports it. */
   #hasEnded = false
 
   /** @param countsFromMs an earlier process may have counted what a container used before this time */
@@ -52,7 +52,7 @@ export class TaskSampler {
     }
   }
 
-  /** Why the container cannot be read. A single failure is no problem: the container may be about to end. */
+  /** Why the container cannot be read. A single failure is not reported: the container may be about to end. */
   get problem(): string | undefined {
     const failure = this.#failure
     return failure && !this.#hasEnded && failure.lastMs - failure.sinceMs >= RATE_MIN_MS ? failure.reason : undefined
@@ -64,7 +64,7 @@ export class TaskSampler {
   }
 
   /**
-   * @param roundMs when the round over all tasks began. Uses end there, so that those of different tasks add up.
+   * @param roundMs when this round of samples began. All intervals end at that time, so that those of different tasks can be added.
    * @returns undefined after a failure, and for the first reading of a container that is older than `countsFromMs`
    */
   sample(nowMs: number, roundMs: number): Use | undefined {
@@ -86,7 +86,7 @@ export class TaskSampler {
     if (!this.#last) this.#points = [{ ...NO_COUNTS, atMs: isNew ? nowMs - ageMs : nowMs }]
     this.#last = { reading, roundMs }
     if (!before) return undefined
-    // A sum of traffic falls when the container loses a network.
+    // The traffic counters are sums over all links, so they fall when the container loses a network.
     const grown = (name: keyof Counters): number => Math.max(0, reading[name] - before.reading[name])
     const use = {
       cpuSeconds: grown('cpuSeconds'),

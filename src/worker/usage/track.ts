@@ -1,9 +1,9 @@
-// The history of one service or task on one node, in a fixed amount of memory: a ring of steps for each tier. A step holds amounts, such as
-// CPU seconds, and no means. So samples may come at any time and in any number, and tracks add up.
+// The usage history of one service or task on one node, in fixed memory: a ring buffer of time steps for each tier (resolution). A step
+// holds amounts, such as CPU seconds, not means. So samples may come at any time and in any number, and tracks can be added.
 
 import { USAGE_TIERS } from '../../api/observe/usage-report.ts'
 
-/** what is spread over the steps of an interval, and what counts with its maximum in each of them */
+/** AMOUNTS are spread over the steps of an interval. For PEAKS, each step keeps the maximum. */
 const AMOUNTS = ['seconds', 'cpuSeconds', 'byteSeconds', 'receivedBytes', 'sentBytes'] as const
 const PEAKS = ['peakBytes', 'taskPeakBytes'] as const
 const FIELDS = [...AMOUNTS, ...PEAKS] as const
@@ -18,7 +18,7 @@ export interface StoredTrack {
   readonly cells: Uint8Array
 }
 
-/** A window has an unfinished step at its end, and the leader's steps may lie one before the node's. */
+/** Two more steps: a window ends with an unfinished step, and the leader's steps may be one behind the node's. */
 const SPARE_STEPS = 2
 const RINGS = USAGE_TIERS.map(({ stepMs, spanMs }, tier) => ({
   stepMs,
@@ -54,12 +54,12 @@ export class Track {
     return this.#lastMs
   }
 
-  /** The cells are a view, which the next `add` changes. */
+  /** `cells` is a view, not a copy, so the next `add` changes it. */
   stored(): StoredTrack {
     return { firstMs: this.firstMs, lastMs: this.#lastMs, cells: new Uint8Array(this.#cells.buffer) }
   }
 
-  /** Adds what happened in an interval. One without a length counts as the millisecond before its end. */
+  /** Adds the usage of an interval. An empty interval counts as the millisecond before its end. */
   add(fromMs: number, toMs: number, entry: Entry): void {
     const startMs = Math.min(fromMs, toMs - 1)
     const lastMs = Math.max(this.#lastMs, toMs)

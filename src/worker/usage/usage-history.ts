@@ -1,5 +1,5 @@
-// What a node remembers of the last day: a track for each service that has run here, and one for each task that still runs. Tasks that have
-// ended live on in their service's track, so a crash loop needs no more memory than a quiet service.
+// A node's usage history of the last day: a track for each service that has run here, and one for each task that still runs. The usage
+// of ended tasks remains only in their service's track, so a crash loop needs no more memory than a quiet service.
 //
 // Times are on the history's own axis, which never jumps (see UsageMonitor).
 
@@ -76,7 +76,7 @@ export class UsageHistory {
     addTo(this.#services, owner.serviceId, serviceBytes)
   }
 
-  /** Drops the tracks of ended tasks, those without a sample of the last day, and the surplus of services that no longer run here. */
+  /** Drops the tracks of ended tasks and of services without a sample for a day. Above the limit, also drops services that have left. */
   trim(isUnfinished: (taskId: string) => boolean, nowMs: number): void {
     for (const taskId of this.#tasks.keys()) if (!isUnfinished(taskId)) this.#tasks.delete(taskId)
     for (const [id, { track }] of this.#services) if (nowMs - track.lastMs > COARSE.spanMs) this.#services.delete(id)
@@ -84,7 +84,7 @@ export class UsageHistory {
     const running = new Set([...this.#tasks.values()].map(({ serviceId }) => serviceId))
     const newest = stepBefore(nowMs, COARSE.stepMs)
     const oldest = newest - COARSE.spanMs / COARSE.stepMs
-    // Those with the shortest run go first, so that a flood of one-off jobs does not push out a service that has just moved away.
+    // Drop those with the shortest run time first, so that many one-off jobs do not evict a service that has just moved away.
     const former = [...this.#services]
       .filter(([id]) => !running.has(id))
       .map(([id, { track }]) => ({ id, seconds: track.read('seconds', COARSE.stepMs, oldest, newest) }))

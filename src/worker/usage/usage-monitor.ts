@@ -67,7 +67,7 @@ export class UsageMonitor {
   /** the history's axis minus the monotonic clock */
   #axisMs: number
   #startMs = Infinity
-  /** the last sample of all tasks, and the last sample of any */
+  /** times of the last sample of all tasks, and of the last sample of any task */
   #allMs = -Infinity
   #anyMs = -Infinity
   #expectsTask = false

@@ -1,5 +1,5 @@
-// What each service has used on this node since swarmd started, for Prometheus. The sums do not fall when a task ends. They go by name, as
-// the labels of a metric do.
+// What each service has used on this node since swarmd started, for Prometheus. The sums do not fall when a task ends. They are keyed by
+// name, like the labels of a metric.
 
 import { LIMITS } from '../../api/limits.ts'
 import { type Counters, NO_COUNTS, type Reading } from './meter.ts'
@@ -13,7 +13,7 @@ interface Sums extends Pick<Owner, 'name' | 'stack'> {
   readonly lastMs: number
 }
 
-/** A daily job keeps its series. */
+/** Longer than a day, so that a daily job keeps its series. */
 const KEEP_MS = 25 * 3_600_000
 
 export class UsageTotals {
@@ -27,7 +27,7 @@ export class UsageTotals {
     this.#sums.set(key, { name, stack, counters, lastMs: nowMs })
   }
 
-  /** Call this after a sample of all tasks at `nowMs`. The services of that sample stay, however many they are. */
+  /** Call this after sampling all tasks at `nowMs`. Services in that sample are always kept, even above the limit. */
   trim(nowMs: number): void {
     for (const [key, { lastMs }] of this.#sums) {
       if (lastMs === nowMs || (this.#sums.size <= LIMITS.usageServices && nowMs - lastMs <= KEEP_MS)) return
@@ -48,7 +48,7 @@ export class UsageTotals {
   }
 }
 
-/** The name of a service has no space. */
+/** The key is unambiguous, since a service's name contains no space. */
 function keyOf({ name, stack }: Pick<Owner, 'name' | 'stack'>): string {
   return `${name} ${stack}`
 }

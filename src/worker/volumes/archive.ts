@@ -8,7 +8,7 @@ import { startProgram } from './program.ts'
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-']
 const END_OF_ARCHIVE = Buffer.alloc(1024)
 
-/** Leaves `output` open, so that the caller can still break it off after an error. */
+/** Leaves `output` open, so that the caller can still abort it after an error. */
 export async function writeArchive(directory: string, output: Writable, signal: AbortSignal): Promise<void> {
   const args = ['--create', '--format=posix', '--sparse', ...FLAGS, `--directory=${directory}`, '.']
   const { child, ended } = startProgram('tar', args, { signal })
@@ -34,7 +34,7 @@ export async function readArchive(directory: string, input: Readable, signal: Ab
   } catch (error) {
     throw errorCode(error) === 'PROGRAM_FAILED' ? unreadable(errorMessage(error)) : error
   }
-  // tar accepts an archive that was cut off between two files.
+  // Check the end marker, because tar accepts an archive that was cut off between two files.
   if (fed.status === 'rejected' || !tail.equals(END_OF_ARCHIVE)) throw unreadable('it is cut off, or not a tar archive')
 }
 

@@ -10,8 +10,8 @@ const MAX_VOLUMES = 1_024
 /** The kernel's file times lag behind the clock by up to one tick. */
 const TICK_MS = 20
 /**
- * Returns a time after which every write changes an inode. A write through mmap does so only if its page was clean, so all pages are
- * written to the disk first.
+ * Returns a time after which every write updates the file's ctime. A write through mmap does so only if its page was clean, so all pages
+ * are flushed to the disk first.
  */
 export async function markTime(directory: string, clock: Clock): Promise<number> {
   const atMs = clock.wallMs() - TICK_MS
@@ -35,7 +35,7 @@ interface Memory {
   latestMs: number
 }
 
-/** Finds the changed files of a node's volumes. It remembers their folders only to keep the lists short: it may forget them at any time. */
+/** Finds the changed files of a node's volumes. Its cache of their folders only keeps the lists short, and may be dropped at any time. */
 export class ChangedFiles {
   /** by the volume's directory, the least recently used first */
   readonly #memories = new Map<string, Memory>()
@@ -43,21 +43,21 @@ export class ChangedFiles {
   /** Calls `send` with the files that the receiver has to compare. */
   async during(pass: Pass, signal: AbortSignal, send: (scan: Scan) => Promise<void>): Promise<void> {
     const { directory, untilMs, reads } = pass
-    // After the clock was set back, the times of inodes say nothing.
+    // If the clock was set back, file times are unreliable, so all files are compared.
     const sinceMs = pass.sinceMs > 0 && pass.sinceMs <= untilMs ? pass.sinceMs : 0
     const memory = this.#memoryOf(directory)
     const earlierMs = memory.latestMs
     memory.latestMs = Math.max(earlierMs, untilMs)
     const look = async (isReadNext: boolean): Promise<Scan> => {
       const scan = await scanTree(directory, isReadNext || reads === 'clone' ? sinceMs : 0, memory.folders, signal)
-      // Another pass may have sent what was at a folder's path before, and so has this one unless rsync reads after the scan.
+      // Folders count as seen by this pass only if rsync reads after the scan, and no other pass with this or a later time has run.
       const isFirst = isReadNext && earlierMs < untilMs && memory.latestMs === untilMs
       memory.folders = remembered(scan.inodes, memory.folders, isFirst ? untilMs : memory.latestMs + 1)
       return scan
     }
     try {
       await send(await look(reads !== 'clone'))
-      // A folder that moves during the transfer may be back before the next one.
+      // Scan again: a folder that was moved during the transfer may be moved back before the next transfer.
       if (reads === 'live') await look(false)
     } catch (error) {
       if (reads === 'live') memory.folders = new Map()

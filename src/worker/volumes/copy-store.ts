@@ -1,6 +1,6 @@
-// The copies on a node's disk. Each volume has a directory, with `incoming` for the unfinished copy and a numbered directory for each whole
-// one. Each of these holds the files in `data`, in `since` what the files are known to contain, and in `lineage` what a whole copy
-// says about itself. A transfer never touches the current copy: it updates the one before.
+// The copies of volumes on a node's disk. Each volume has a directory, with `incoming` for the unfinished copy and a numbered directory for
+// each complete one. These hold `data` (the files), `since` (the time up to which they have all changes) and, if complete, `lineage`. A
+// transfer never touches the current copy: it updates the previous one.
 
 import { existsSync } from 'node:fs'
 import { mkdir, rename, rm } from 'node:fs/promises'
@@ -61,11 +61,11 @@ export class CopyStore {
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
     const [stamp, since, mark] = await readSince(sinceFile)
-    // An older swarmd may have missed a renamed folder. All files are then compared, but not while tasks are paused.
+    // A copy by an older swarmd may have missed a renamed folder. All files are then compared, but not while tasks are paused.
     let isExact = mark === 'exact'
     let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
     await rm(join(incoming, 'lineage'), { force: true })
-    // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
+    // Clear `since` until the disk is synced again: after a power cut, a file may have its final size and time but not its content.
     await writeFileDurably(sinceFile, '', 0o600)
     const sync = new EarlySync(incoming)
     const onProgress = (progress: Progress): void => {
@@ -137,7 +137,7 @@ export class CopyStore {
     await removeTree(discarded)
   }
 
-  /** The whole copies, the newest first. The directory of a copy that has become a volume has no files any more. */
+  /** The complete copies, newest first. Skips a copy that has become a volume, since its directory has no files any more. */
   async #generations(id: string): Promise<readonly number[]> {
     const numbers = (await namesIn(this.#directory(id))).map(Number).filter(Number.isInteger)
     return numbers.filter((generation) => existsSync(this.filesOf(id, generation))).sort((a, b) => b - a)
@@ -155,7 +155,7 @@ export class CopyStore {
   }
 }
 
-/** With a wrong time, the next copy would skip changed files. Without one, it compares all. */
+/** Returns nothing for a damaged file, so that the next copy compares all files. With a wrong time, it would skip changed files. */
 async function readSince(path: string): Promise<readonly string[]> {
   const text = await textIn(path)
   return checked(text).kind === 'damaged' ? [] : text.split(' ')

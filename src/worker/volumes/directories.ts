@@ -20,7 +20,7 @@ export async function removeTree(path: string): Promise<void> {
   if (existsSync(path)) await runProgram('rm', ['-rf', '--one-file-system', '--', path])
 }
 
-/** `to` must be absent or empty, and gets the whole tree at once. */
+/** `to` must be absent or empty. The whole tree appears there atomically. */
 export async function moveTree(from: string, to: string): Promise<void> {
   try {
     await rename(from, to)

@@ -1,4 +1,4 @@
-// Writes a copy to the disk while it arrives. The kernel alone would keep gigabytes in memory, and the transfer would wait for all of
+// Syncs a copy to the disk while it arrives. Otherwise the kernel would cache gigabytes, and the transfer would have to wait for all of
 // them at its end.
 
 import { syncDisk } from './directories.ts'
@@ -14,7 +14,7 @@ export class EarlySync {
     this.#path = path
   }
 
-  /** @param bytes of the whole transfer so far */
+  /** @param bytes total bytes transferred so far */
   onWritten(bytes: number): void {
     if (this.#syncing || bytes - this.#syncedBytes < STEP_BYTES) return
     this.#syncedBytes = bytes
@@ -24,7 +24,7 @@ export class EarlySync {
     this.#syncing.catch(() => {}) // `finish` throws it
   }
 
-  /** Resolves when everything is on the disk. It also throws for an early sync, because the kernel reports a failed write only once. */
+  /** Resolves when all data is on disk. Also throws the error of an earlier sync, since the kernel reports a failed write only once. */
   async finish(): Promise<void> {
     await this.#syncing
     await syncDisk(this.#path)

@@ -47,11 +47,11 @@ export interface EngineVolumesOptions {
 }
 
 interface Held {
-  /** where the unchanging files are */
+  /** path of the files, which do not change while the volume is held */
   readonly files: string
   readonly untilMs: number
   readonly lineage?: Lineage | undefined
-  /** only if containers wait while the files are read */
+  /** set only if containers stay paused while the files are read */
   readonly readers?: PauseReaders | undefined
 }
 
@@ -143,7 +143,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   hook({ name, command }: Command<'hook'>, signal: AbortSignal): Promise<void> {
-    // A paused container cannot run a command.
+    // Takes the same lock as `hold`, because a paused container cannot run a command.
     return this.#mutex.run(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
   }
 
@@ -179,7 +179,7 @@ export class EngineVolumes implements NodeVolumes {
           }
           const pauseMs = await this.#whileStill(volumes, maxPauseMs, clones ? clone : read)
           await (released ?? whileHeld())
-          // A volume that was removed meanwhile would have been copied in part.
+          // Check that the volumes still exist: one that was removed meanwhile was copied only in part.
           for (const volume of volumes) await this.#catalog.directoryOf(volume)
           return pauseMs
         } finally {
@@ -191,7 +191,7 @@ export class EngineVolumes implements NodeVolumes {
 
   async send({ volume, sinceMs, isMove }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#options
-    // Otherwise the move would stop the tasks first, and fail then.
+    // Check this early. Otherwise the move would stop the tasks first, and only then fail.
     if (isMove) await this.#containers.requireUnwritten([volume.name], 'except by tasks')
     const directory = await this.#catalog.directoryOf(volume)
     const held = this.#held.get(volume.id)
@@ -244,7 +244,7 @@ export class EngineVolumes implements NodeVolumes {
     return this.#withCopies(command.id, (copies) => copies.drop(command))
   }
 
-  /** Writes the volume's state of one moment as a tar stream. A slow reader does not lengthen the pause of containers. */
+  /** Writes a snapshot of the volume as a tar stream. A slow reader does not lengthen the pause of containers. */
   async backUp(
     source: RequiredVolume,
     settings: Pick<CopySettings, 'hook' | 'maxPauseMs'>,

@@ -7,7 +7,7 @@ const ROOT = '/sys/fs/cgroup'
 
 /** Returns a function that freezes or thaws the container; undefined if no process of it is found. */
 export async function freezerOf(containerId: string): Promise<((isFrozen: boolean) => Promise<void>) | undefined> {
-  // A container with an init system has groups below its own.
+  // A container with an init system has child cgroups, so the path is cut after the container's own.
   const path = `(/(?:.*?/)?[^/\\n]*${containerId}[^/\\n]*)`
   for (const pid of (await namesIn('/proc')).filter((name) => /^\d+$/.test(name))) {
     const groups = await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') // the process has ended

@@ -8,7 +8,7 @@ import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import { textIn } from './directories.ts'
 
 const FORMAT = 1
-/** The file fills a block of the disk, so that its next version fits into its place. */
+/** The file is padded to a disk block, so that it can be overwritten in place on a full disk. */
 const LEAST_BYTES = 4096
 
 /** undefined if the file is absent or damaged. @throws {CodedError} CONFLICT if a newer swarmd has written it */
@@ -26,7 +26,7 @@ export async function readLineage(path: string): Promise<Lineage | undefined> {
 }
 
 /**
- * A full disk must keep neither a task from starting nor its volume from moving away, so the file is then overwritten in place.
+ * On a full disk, the file is overwritten in place, so that tasks can still start and the volume can still move away.
  * @returns false if there is no such file and no room for one
  */
 export async function writeLineage(path: string, lineage: Lineage): Promise<boolean> {

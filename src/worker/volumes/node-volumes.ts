@@ -27,7 +27,7 @@ export interface NodeVolumes {
   /** Why the node cannot send or receive volumes; empty if it can. */
   problem(): Promise<string>
   has(volume: RequiredVolume): Promise<boolean>
-  /** Notes beside the task's volumes that it is about to write to them. */
+  /** Records in the lineage of each of the task's volumes that the task is about to write to it. */
   beginWriting(task: Task): Promise<void>
   list(command: Command<'list'>): Promise<Inventory>
   hook(command: Command<'hook'>, signal: AbortSignal): Promise<void>
@@ -46,7 +46,7 @@ export function volumeGone(name: string): CodedError {
   return new CodedError('VOLUME_MISSING', `the volume ${name} was removed from this node`)
 }
 
-/** The lineage of the volume that a command makes of a copy. */
+/** The lineage of the volume that an `install` command creates from a copy. */
 export function lineageAfter(command: Command<'install'>, copy: Lineage | undefined, stillAt: string): Lineage {
   const { volume, isKept, replaces = [], history = '' } = command
   const { name, stamp } = volume
@@ -58,7 +58,7 @@ export function unknownCommand(): CodedError {
   return new CodedError('STREAM_UNKNOWN', 'this node does not know this order: upgrade its swarmd')
 }
 
-/** @param bytes leads to the other node of a transfer */
+/** @param bytes the stream to the other node of a transfer */
 export function applyVolumeCommand(
   volumes: NodeVolumes,
   command: VolumeCommand,

@@ -29,7 +29,7 @@ export async function markOutdated(directory: string, paths: Uint8Array): Promis
     (await isFolder(names.slice(0, -1))) ? orIfAbsent(lstat(pathOf(names)), undefined) : undefined
   for (const relative of Buffer.from(paths).toString('latin1').split('\0').slice(0, -1)) {
     const names = relative.split('/')
-    // The path comes from another node.
+    // Validate the path, since it comes from another node.
     const stats = names.some((name) => ['', '.', '..'].includes(name)) ? undefined : await statsOf(names)
     if (stats?.isFile()) await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
     // rsync 3.2.7 fails if it has to replace a folder by a hard link.

@@ -1,5 +1,5 @@
-// Resumes the containers of a copy if swarmd dies or stands still during their pause, whether or not it comes back. A shell waits for the
-// end of a pipe from swarmd, and costs next to nothing. Only if containers are then still listed as paused, it starts `swarmd resume`.
+// Resumes containers that were paused for a copy if swarmd dies or hangs during the pause. A shell waits until a pipe from swarmd closes or
+// a timeout passes. It starts `swarmd resume` only if containers are then still listed as paused.
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -17,9 +17,9 @@ export interface PauseGuard {
   readonly engine: string
 }
 
-/** The values are in the environment, so that the shell does not look like swarmd to whoever kills that by its name. */
+/** The values are passed in the environment, so that killing swarmd by its name does not also kill this shell. */
 const SCRIPT = `timeout "$LIMIT" cat; [ ! -e "$PAUSED" ] || exec "$NODE" "$PROGRAM" ${RESUME_COMMAND} "$ENGINE" "$PAUSED"`
-/** A swarmd that runs ends the pause at its limit itself. */
+/** The guard waits this much longer than the pause's limit, since a working swarmd ends the pause itself. */
 const MARGIN_MS = 5_000
 const RETRY_MS = 1_000
 
@@ -46,7 +46,7 @@ export function guardPause(
   return () => shell.stdin.destroy()
 }
 
-/** Resolves when the containers in the file run again, or when `signal` aborts. The engine may be away meanwhile. */
+/** Resolves when the containers in the file run again, or when `signal` aborts. Retries while the engine is down. */
 export async function resumeListed(
   { containers, clock, log }: { readonly containers: VolumeContainers; readonly clock: Clock; readonly log: Log },
   pausedFile: string,

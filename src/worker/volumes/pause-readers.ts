@@ -1,4 +1,4 @@
-// Tells when a pause can end: as soon as each of its volumes has been read, even if not everything has been sent.
+// Decides when containers can be unpaused: as soon as each volume has been read, even if not all data has been sent.
 
 import { CodedError } from '../../lib/errors.ts'
 

@@ -6,7 +6,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 
 const MAX_ERROR_LENGTH = 600
-/** How a program finds `ProgramOptions.file`. */
+/** The path under which a program can open `ProgramOptions.file`. */
 export const FILE_ARGUMENT = '/proc/self/fd/3'
 
 export interface ProgramOptions {
@@ -15,7 +15,7 @@ export interface ProgramOptions {
   readonly tolerated?: readonly number[]
   /** gives the program a socket as descriptor 3 */
   readonly hasSocket?: boolean
-  /** or this open file, whatever has become of its path */
+  /** gives the program this open file as descriptor 3, which works even if its path has changed */
   readonly file?: FileHandle
 }
 

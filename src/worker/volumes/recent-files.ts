@@ -19,8 +19,8 @@ function findNewer(directory: string, sinceMs: number, rest: readonly string[], 
 }
 
 /**
- * When a file was last written, in wall time; undefined if none has changed since `sinceMs`. A file that is put back from a snapshot has a
- * new ctime, and a program can set any mtime, so the earlier one counts.
+ * When a file was last written, in wall time; undefined if none has changed since `sinceMs`. A file that is restored from a snapshot has a
+ * new ctime, and a program can set any mtime, so the earlier of the two is used.
  */
 export async function lastChangeSince(
   directory: string,

@@ -1,5 +1,5 @@
 // One writer at a time: a container does not start while another one on this node is still stopping and writes to the same volume. Managers
-// cannot hold this rule alone, because they give up the tasks of a node that they have lost, and the node may return with them running.
+// cannot enforce this alone: they give up the tasks of a lost node, and the node may return with those tasks still running.
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'

@@ -68,7 +68,7 @@ export interface ReceiveOptions {
   readonly comparesAll: boolean
   /** The source may change during the transfer, so files that could not be read are no error. */
   readonly isLive: boolean
-  /** relative paths in latin1, which stay as they are unless their folder is deleted */
+  /** relative paths in latin1 that rsync leaves unchanged, unless their folder is deleted */
   readonly skipped?: readonly string[]
   readonly onProgress: (progress: Progress) => void
   readonly signal: AbortSignal

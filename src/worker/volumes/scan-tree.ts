@@ -1,6 +1,6 @@
-// Lists the files of a volume whose content may differ from what was at their path at an earlier time: files whose inode has changed, and
-// all files below a folder that may have been renamed. A rename changes the inodes of the folder and of its new parent, but not those of the
-// files. New files change their folder's inode too, so a folder that is known to have stayed at its path does not count.
+// Lists the files of a volume whose content may have changed since a given time: files with a newer ctime, and all files below a folder
+// that may have been renamed. A rename changes the ctime of the folder and of its new parent, but not that of the files. New files change
+// their folder's ctime too, so a folder that is known to have stayed at its path is ignored.
 
 import { hasHoles } from './blocks/data-ranges.ts'
 import { LARGE_FILE_TESTS, MAX_LARGE_FILES, MAX_PATH_BYTES } from './blocks/patch.ts'
@@ -20,9 +20,9 @@ export interface KnownFolder {
 export interface Scan {
   /** see `Changes.paths` */
   readonly paths: Uint8Array | undefined
-  /** Those of `paths` that are compared block by block. A first pass has nothing to compare, and names only files with holes. */
+  /** The files that are compared block by block. A first pass has nothing to compare, so it lists only files with holes. */
   readonly largeFiles: readonly string[]
-  /** of the folders, by path */
+  /** inode numbers of the folders, by path */
   readonly inodes: ReadonlyMap<string, string>
 }
 
@@ -67,7 +67,7 @@ export async function scanTree(
   return walk.result()
 }
 
-/** Takes find's records, in which a folder comes just before all that it contains. */
+/** Processes find's records, in which each folder directly precedes its contents. */
 class Walk {
   readonly #sinceMs: number
   readonly #known: ReadonlyMap<string, KnownFolder>
@@ -78,7 +78,7 @@ class Walk {
   #paths: string[] | undefined
   #sizeBytes = 0
   readonly #large = { changed: [] as string[], unchanged: [] as string[] }
-  /** what the paths below the last renamed folder begin with */
+  /** the path prefix of everything below the last renamed folder */
   #renamed: string | undefined
 
   constructor(sinceMs: number, known: ReadonlyMap<string, KnownFolder>) {
@@ -115,13 +115,13 @@ class Walk {
   #takeFolder(fields: string, hasChanged: boolean): void {
     const [level = '', inode = '', changedAt, modifiedAt, ...words] = fields.split(' ')
     const [depth, path] = [Number(level), words.join(' ')]
-    // A part of a string keeps the whole chunk of output in memory, so the map gets copies.
+    // A substring would keep the whole chunk of output in memory, so the map gets copies.
     if (this.#inodes.size < MAX_FOLDERS) this.#inodes.set(copyOf(path), copyOf(inode))
     this.#changed[depth] = hasChanged
     if (!hasChanged || this.#changed[depth - 1] === false || this.#isInRenamed(path)) return
     const known = this.#known.get(path)
     const hasStayed = known?.inode === inode && known.fromMs <= this.#sinceMs
-    // A new entry sets both times of a folder, a rename only one. That shows a folder that has left and returned between two scans.
+    // A new file sets a folder's ctime and mtime, a rename only its ctime. That reveals a folder moved away and back between scans.
     if (hasStayed && (depth === 0 || changedAt === modifiedAt)) return
     if (depth === 0) this.#paths = undefined
     else this.#renamed = `${path}/`

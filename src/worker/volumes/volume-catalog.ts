@@ -150,7 +150,7 @@ export class VolumeCatalog {
     await this.#delete(name, [404])
   }
 
-  /** @returns whether the volume had data */
+  /** Moves the volume's data into a new volume `keepAs`, and removes the old one. @returns whether the volume had data */
   async #vacate(
     volume: EngineVolume,
     keepAs: string,
@@ -170,7 +170,7 @@ export class VolumeCatalog {
     return hasData
   }
 
-  /** Creates a kept volume of an older swarmd again, with options (see `#create`). The data is in a kept volume at any moment. */
+  /** Recreates a kept volume from an older swarmd with options (see `#create`). At every step, the data is in some kept volume. */
   async #protect(volume: EngineVolume): Promise<EngineVolume> {
     const { Name, Mountpoint } = volume
     if (isProtected(volume) || !isReadable(volume) || (await isEmpty(Mountpoint))) return volume
@@ -181,12 +181,12 @@ export class VolumeCatalog {
     return (await this.#find(Name))!
   }
 
-  /** Ends a volume whose directory has been moved away. */
+  /** Removes a volume whose directory has been moved away. */
   async #leave({ Name, Mountpoint }: EngineVolume): Promise<void> {
     await mkdir(Mountpoint, { recursive: true })
     await this.#marks.clear(Mountpoint)
     await syncDisk(Mountpoint)
-    // The empty volume stays while ended containers refer to it. Their logs are worth more than a tidy list.
+    // 409: the empty volume stays while ended containers refer to it. Removing those would lose their logs.
     await this.#delete(Name, [404, 409])
   }
 
@@ -208,7 +208,7 @@ export class VolumeCatalog {
     return this.#engine.docker().getVolume(encodeURIComponent(name))
   }
 
-  /** The engine's `volume prune` spares volumes with options. So a kept volume gets options that change nothing: it mounts itself. */
+  /** The engine's `volume prune` skips volumes with options. So a kept volume gets harmless options: a bind mount of itself. */
   async #create(Name: string, Labels: Labels): Promise<EngineVolume> {
     const isKept = Labels[KEPT_LABEL] !== undefined
     const DriverOpts = isKept

@@ -136,8 +136,8 @@ export class VolumeContainers {
   }
 
   /**
-   * A pause that meets the start of an exec, such as a health check, freezes that start while it holds a lock of the container. The engine
-   * then never answers again about the container, unless somebody else thaws it.
+   * If a pause coincides with the start of an exec, such as a health check, that start is frozen while it holds a container lock. The
+   * engine then never answers again about the container, unless the cgroup is thawed directly.
    */
   async #resumeOne(id: string): Promise<void> {
     const unpausing = this.#unpause(id)
@@ -152,7 +152,7 @@ export class VolumeContainers {
     // Each of these fails if the container has ended meanwhile.
     await freeze(false).catch(() => {})
     if (await unpausing) return
-    // The engine still takes the container for paused, and only an unpause that succeeds changes that.
+    // The engine still considers the container paused, and only a successful unpause changes that. So freeze it again first.
     await freeze(true).catch(() => {})
     try {
       await this.#unpause(id)
@@ -172,7 +172,7 @@ export class VolumeContainers {
     }
   }
 
-  /** If `work` fails because the container has ended, for example in an update, the error says so instead. */
+  /** If `work` fails because the container has ended, for example in an update, this throws WRITERS_CHANGED instead. */
   async #whileRunning(id: string, work: () => Promise<unknown>, signal?: AbortSignal): Promise<void> {
     try {
       await work()
@@ -189,7 +189,7 @@ export class VolumeContainers {
     }
   }
 
-  /** One text for each container that has ever run. The text changes if the container runs again. */
+  /** One string for each writer that has ever run. The string changes if the container runs again. */
   async #starts(names: readonly string[]): Promise<ReadonlySet<string>> {
     const started = (await this.#writers(names)).filter(({ State }) => State !== 'created' && State !== 'removing')
     if (started.some(({ State }) => State === 'running' || State === 'restarting')) throw disturbed()

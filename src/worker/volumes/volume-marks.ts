@@ -1,5 +1,5 @@
-// The stamp and the lineage of a volume. They lie beside its directory, where containers do not see them and the engine deletes them with
-// the volume.
+// Stores a volume's stamp (a random id of its data) and lineage. The files are beside the volume's directory, where containers do not see
+// them and the engine deletes them with the volume.
 
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -16,7 +16,7 @@ import { readLineage, writeLineage } from './lineage-file.ts'
 import { hasChangedSince } from './recent-files.ts'
 
 export interface MarkedVolume {
-  /** for a kept volume: the name that it is kept from */
+  /** for a kept volume (one that holds replaced data): the original volume's name */
   readonly name: string
   readonly directory: string
   readonly isKept: boolean
@@ -32,7 +32,7 @@ export class VolumeMarks {
     this.#random = random
   }
 
-  /** Empty if the volume has none. A lineage with a checksum knows the stamp too, in case its own file is lost or damaged. */
+  /** Empty if the volume has none. If the stamp's file is lost or damaged, the stamp is taken from an intact lineage file. */
   async stampOf(directory: string): Promise<string> {
     const [stored, text] = await Promise.all([textIn(stampFile(directory)), textIn(lineageFile(directory))])
     if (checked(text).kind !== 'intact') return stored
@@ -40,7 +40,7 @@ export class VolumeMarks {
     return isRemnant(stored, stamp) ? stamp : stored
   }
 
-  /** Gives a volume without a stamp one. undefined if that fails, for example on a full disk. */
+  /** Creates a stamp if the volume has none. undefined if that fails, for example on a full disk. */
   read(volume: MarkedVolume): Promise<Lineage | undefined> {
     return this.update(volume, (lineage) => lineage)
   }
@@ -65,19 +65,19 @@ export class VolumeMarks {
     })
   }
 
-  /** Notices writes since the last copy that no task has made. Call it before anybody concludes that other data has all writes. */
+  /** Records writes since the last copy that came from outside any task. Call it before deciding that other data has all writes. */
   settle(volume: MarkedVolume, stillAt: string): Promise<Lineage | undefined> {
     return this.update(volume, async (lineage) => {
       if (lineage.stillAt === '') return lineage
       const sinceMs = parseTime(lineage.stillAt)
-      // No write is later than a date from the future, so such a date proves nothing.
+      // If `stillAt` is in the future, no file can be newer, so assume that the volume has changed.
       const isChanged =
         sinceMs > parseTime(stillAt) + CLOCKS_DIFFER_MS || (await hasChangedSince(volume.directory, sinceMs))
       return isChanged ? { ...changed(lineage), stillAt } : lineage
     })
   }
 
-  /** The lineage comes first, because it counts only beside its stamp. */
+  /** The lineage is written first, because it takes effect only once the stamp matches. */
   write(directory: string, lineage: Lineage): Promise<void> {
     return this.#mutex.run(directory, async () => {
       await writeLineage(lineageFile(directory), lineage)
@@ -86,7 +86,7 @@ export class VolumeMarks {
     })
   }
 
-  /** The lineage goes first, because it would bring the stamp back. */
+  /** The lineage is deleted first, because `stampOf` would restore the stamp from it. */
   clear(directory: string): Promise<void> {
     return this.#mutex.run(directory, async () => {
       for (const file of [lineageFile(directory), stampFile(directory)]) await rm(file, { force: true })
@@ -104,7 +104,7 @@ export class VolumeMarks {
   }
 }
 
-/** Whether `stored` is what damage has left of the stamp. Two stamps are random, so they agree in few places. */
+/** Whether `stored` is a damaged form of `stamp`, and not another stamp. Stamps are random, so two of them agree in few positions. */
 function isRemnant(stored: string, stamp: string): boolean {
   const agreeing = Array.from(stamp).filter((letter, at) => stored[at] === letter).length
   return stamp.startsWith(stored) || agreeing > stamp.length / 2 || !/^[\w-]+$/.test(stored)

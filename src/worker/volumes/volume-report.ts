@@ -15,7 +15,7 @@ import { VolumeSizes } from './volume-sizes.ts'
 const BUSY_MS = 300_000
 /** The leader waits 15 s for the whole list. */
 const MEASURE_WITHIN_MS = 5_000
-/** A machine that starts with a date in the past has usually corrected it by then. */
+/** The clock is trusted after this time. A machine that boots with a date in the past has usually corrected it by then. */
 const BELIEVED_AFTER_MS = 300_000
 
 export interface ReportOptions {
@@ -46,7 +46,7 @@ export class VolumeReport {
       const marked = markedOf(volume)
       if (lineage && written.has(volume.name))
         lineage = await marks.update(marked, (own) => confirmed(own, history, at))
-      // The true time is unknown. Data that seems newer than it is needs a user's choice, which is the safe side.
+      // The true time is unknown, so use the current one. That is safe: data that seems too new only makes a user choose.
       if (lineage && this.#isFromTheFuture(parseTime(lineage.writtenAt)) && this.#time.provesAge(BELIEVED_AFTER_MS))
         lineage = await marks.update(marked, (own) => ({ ...own, writtenAt: at }))
       if (lineage && maxSizeAgeMs === 0 && marked.isKept) lineage = await marks.settle(marked, at)
@@ -66,7 +66,7 @@ export class VolumeReport {
     }))
   }
 
-  /** By name, for the volumes that could be read in time: what changes in those in use, and when the others were last written to. */
+  /** By name, for volumes that could be read in time: the recently changed bytes of those in use, and the last write of the others. */
   async #recentChanges(
     volumes: readonly CatalogVolume[],
     signal: AbortSignal,

@@ -19,7 +19,7 @@ export class VolumeSizes {
     return this.#known.get(directory)?.sizeBytes ?? -1
   }
 
-  /** @param directories of all volumes; the sizes of others are forgotten */
+  /** @param directories the directories of all volumes; the sizes of others are forgotten */
   async refresh(directories: ReadonlySet<string>, maxAgeMs: number, signal: AbortSignal): Promise<void> {
     for (const directory of this.#known.keys()) if (!directories.has(directory)) this.#known.delete(directory)
     const oldestMs = this.#clock.nowMs() - maxAgeMs

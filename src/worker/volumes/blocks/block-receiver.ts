@@ -16,13 +16,13 @@ import { Checksum, type LargeFile, MAX_LARGE_FILES, parseFile, parseRun, runsOf 
 import { PatchedFile } from './patched-file.ts'
 
 const PROGRESS_STEP_BYTES = 32 * 1024 * 1024
-/** Each takes about a third of a file's time. */
+/** For progress reports. Each stage takes about a third of a file's time. */
 const STAGES = ['digests', 'patch', 'check'] as const
 const XARGS_COMMAND_FAILED = 123
 
 export interface BlockReceiverOptions extends ReceiveOptions {
   readonly directory: string
-  /** the files of the last whole copy, if there is time to take blocks from them */
+  /** the files of the last complete copy, to reuse blocks from; undefined if there is no time for that */
   readonly lastCopy: string | undefined
   readonly digests: CopyDigests
   /** a path outside of `directory`, on its file system */
@@ -47,13 +47,13 @@ export class BlockReceiver {
   /** Makes the directory equal to the sender's. @throws {CodedError} COPY_DIFFERS */
   async run(): Promise<void> {
     const { directory, digests, comparesAll, isLive, attributesFile } = this.#options
-    // rsync's flag for this would also apply to the large files.
+    // Not with rsync's `--ignore-times`, which would also apply to the large files.
     if (comparesAll) await markAllOutdated(directory, this.#options.signal)
     try {
       await this.#frames.write(frameOf('key', [digests.key.export()]))
       await this.#takeUntil('rsync', undefined)
       await this.#setTimes()
-      // A file that has changed again would not be skipped. The last pass gives it its attributes.
+      // In a live pass, exclude the large files, or rsync would resend those that changed again. The last pass sets their attributes.
       const skipped = isLive ? this.#files.map(({ path }) => path) : []
       await this.#frames.carry((bytes, signal) =>
         receiveTree(directory, bytes, { ...this.#options, comparesAll: false, skipped, signal }),
@@ -61,7 +61,7 @@ export class BlockReceiver {
       await this.#takeUntil('end', attributesFile)
       if (this.#finished < this.#files.length) throw malformed('no patch for a file')
     } catch (error) {
-      // These have their final size and time, but not their content.
+      // The unfinished files already have their final size and time, so the next transfer would skip them unless they are marked.
       const paths = this.#files.slice(this.#finished).map(({ path }) => `${path}\0`)
       await markOutdated(directory, Buffer.from(paths.join(''), 'latin1'))
       throw error
@@ -72,7 +72,7 @@ export class BlockReceiver {
 
   async #takeUntil(last: 'rsync' | 'end', attributesFile: string | undefined): Promise<void> {
     const { directory, signal } = this.#options
-    // rsync may have made links, so no path is prepared after it.
+    // No `file` frame is accepted after rsync has run, because rsync may have created symbolic links in the path.
     const expected: readonly FrameKind[] = last === 'rsync' ? ['file', 'pages', 'checksum'] : ['pages', 'checksum']
     for (;;) {
       const { kind, body } = await this.#frames.next([...expected, last])
@@ -108,7 +108,7 @@ export class BlockReceiver {
     }
   }
 
-  /** The unfinished copy is older than the last whole one, so it would get each new file from the sender a second time. */
+  /** Fills a new file from the last complete copy. The unfinished copy is older, so the file would otherwise be sent a second time. */
   async #fill(file: FileHandle, large: LargeFile, lastCopy: string): Promise<void> {
     const { digests, signal } = this.#options
     const known = await openInside(lastCopy, large.path, constants.O_RDONLY).catch(() => undefined)
@@ -145,7 +145,7 @@ export class BlockReceiver {
     await patched.file.close()
   }
 
-  /** Node.js cannot set nanoseconds. If a time cannot be set, rsync compares that file too. */
+  /** Uses `touch`, since Node.js cannot set nanoseconds. If a time cannot be set, rsync compares that file too. */
   async #setTimes(): Promise<void> {
     const { directory, signal } = this.#options
     const words = this.#files.flatMap(({ path, modified }) => [
@@ -156,7 +156,7 @@ export class BlockReceiver {
     await runProgram('xargs', args, { input: Buffer.concat(words), tolerated: [XARGS_COMMAND_FAILED], signal })
   }
 
-  /** Commands that wait for a move give up if it shows no progress. */
+  /** Reports progress, because commands that wait for a move give up without it. */
   #show(stage: (typeof STAGES)[number], { sizeBytes }: LargeFile, position: number): void {
     const { all, finished, shown } = this.#bytes
     const bytes =
@@ -171,7 +171,7 @@ function positionOf(blocks: readonly Block[]): number {
   return blocks[0]!.index * BLOCK_BYTES
 }
 
-/** Opens the copy's file, and first removes what is in its way. A file with several names is in the way: a patch would change them all. */
+/** Opens the copy's file, after removing whatever blocks its path. That includes a hard-linked file: a patch would change all names. */
 async function makeFile(directory: string, path: string): Promise<FileHandle> {
   const names = path.split('/')
   let exists = false

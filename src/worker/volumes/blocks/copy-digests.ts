@@ -23,7 +23,7 @@ export class CopyDigests {
     this.key = createSecretKey(random.bytes(KEY_BYTES))
   }
 
-  /** Reads the busy files before the pause, which would otherwise wait for that. @param sinceMs on the sender's clock, as the files' times */
+  /** Precomputes the digests of recently written files, to shorten the pause. @param sinceMs on the sender's clock, like file times */
   async anticipate(directory: string, sinceMs: number, signal: AbortSignal): Promise<void> {
     const tests = [...LARGE_FILE_TESTS, '-newermt', `@${Math.floor((sinceMs - BUSY_MS) / 1000)}`]
     const { child, ended } = startProgram('find', [`${directory}/`, ...tests, '-printf', '%P\\0'], { signal })
@@ -47,7 +47,7 @@ export class CopyDigests {
     }
   }
 
-  /** If the file has more blocks than the limit, it loses the rest, which is then sent again. */
+  /** Returns the file's digests. A file with more blocks than the limit is truncated, so that the rest is sent again. */
   async of(path: string, file: FileHandle, onBlocks: OnBlocks, signal: AbortSignal): Promise<Buffer> {
     const isEmpty = (await file.stat()).size === 0 // also if it has just replaced the file that was read
     const digests = isEmpty ? Buffer.alloc(0) : (this.#ready.get(path) ?? (await this.#read(file, onBlocks, signal)))

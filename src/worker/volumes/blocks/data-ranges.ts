@@ -8,7 +8,7 @@ import { FILE_ARGUMENT, startProgram } from '../program.ts'
 const MIN_HOLES_BYTES = 1024 * 1024
 const MAX_MAP_BYTES = 4 * 1024 * 1024
 const HEADER_BYTES = 512
-/** ext4, XFS, Btrfs and tmpfs. Others, such as FUSE, may report no blocks for any file, and tar would take that for one hole. */
+/** ext4, XFS, Btrfs and tmpfs. Others, such as FUSE, may report 0 blocks for any file, and tar would treat it as one hole. */
 const COUNTING_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x01021994]
 const FLAGS = ['--create', '--file=-', '--format=posix', '--sparse', '--sparse-version=0.1', '--dereference']
 
@@ -23,7 +23,7 @@ export function hasHoles(sizeBytes: number, blocks: number): boolean {
   return sizeBytes - blocks * 512 >= MIN_HOLES_BYTES
 }
 
-/** The parts of the file outside of which it has only zeros, in order. If tar cannot tell, that is the whole file. */
+/** The ranges of the file that are not holes, in order. If tar cannot find them, the whole file is one range. */
 export async function dataRanges(file: FileHandle, sizeBytes: number, signal: AbortSignal): Promise<readonly Range[]> {
   const { blocks } = await file.stat()
   if (blocks === 0 && COUNTING_FILE_SYSTEMS.includes((await statfs(`/proc/self/fd/${file.fd}`)).type)) return []

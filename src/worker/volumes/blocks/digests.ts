@@ -5,7 +5,7 @@ import { createCipheriv, type KeyObject } from 'node:crypto'
 import type { FileHandle } from 'node:fs/promises'
 import { dataRanges, type Range } from './data-ranges.ts'
 
-/** Each digest has a fixed cost. With smaller blocks, less is sent after the pause, but the pause is longer. */
+/** Smaller blocks would leave less to send after the pause, but lengthen the pause, since each digest has a fixed cost. */
 export const BLOCK_BYTES = 64 * 1024
 export const KEY_BYTES = 16
 /** A block's index in four bytes, then its tag. */
@@ -19,7 +19,7 @@ const ZEROS = Buffer.alloc(BLOCK_BYTES)
 
 export interface Block {
   readonly index: number
-  /** filled up with zeros at the end of the file */
+  /** padded with zeros at the end of the file */
   readonly data: Buffer
   readonly digest: Buffer
 }
@@ -29,7 +29,7 @@ export function isZero(data: Buffer): boolean {
   return ZEROS.compare(data, 0, data.length, 0, data.length) === 0
 }
 
-/** Yields the blocks that are not all zeros, in order and some at a time, and reads no holes. Their `data` is valid until the caller asks for more. */
+/** Yields the non-zero blocks in order, in batches, without reading holes. Their `data` is valid only until the next batch. */
 export async function* readBlocks(
   file: FileHandle,
   sizeBytes: number,
@@ -70,7 +70,7 @@ export async function readFully(file: FileHandle, into: Buffer, position: number
   }
 }
 
-/** Each read begins at a block, and no two have the same block. */
+/** Splits the ranges into reads that start at block boundaries and do not overlap. */
 function* readsOf(ranges: readonly Range[], sizeBytes: number): Generator<Range, undefined> {
   let start = 0
   for (const range of ranges) {

@@ -1,5 +1,5 @@
-// What two nodes say to each other if a volume has large files. rsync would read their holes, and would need both nodes while it compares
-// them. So the nodes compare them block by block, and rsync does all the rest, also the attributes of these files. This is format 1:
+// The protocol between two nodes for a volume with large files. rsync would read the files' holes, and would need both nodes while it
+// compares them. So the nodes compare these files block by block, and rsync does the rest, including their attributes. This is format 1:
 //
 //   receiver: key
 //   sender: file, receiver: digests          for each large file
@@ -7,7 +7,7 @@
 //   sender: rsync, both: bytes…, bytesEnd    rsync, which skips the large files because they have their final size and time
 //   sender: end
 //
-// Patches come in the order of their files. The sender may put them off until rsync has ended, when its containers run again.
+// Patches come in the order of their files. The sender may delay them until rsync has ended and its containers run again.
 
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
@@ -74,7 +74,7 @@ export class Frames {
     if (parts.length > 0 && !this.#stream.write(Buffer.concat(parts))) await this.#until('drain', signal)
   }
 
-  /** Gives rsync a stream of its own within the frames. */
+  /** Runs rsync over a stream that is tunnelled through `bytes` frames. */
   async carry(rsync: (bytes: Duplex, signal: AbortSignal) => Promise<void>): Promise<void> {
     const [inner, outer] = duplexPair()
     const scope = new Scope(this.#signal)

@@ -4,7 +4,7 @@
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 
-/** Linux: names a file without opening it, which for a device or a pipe would have effects. */
+/** Linux flag: gets a handle without really opening the file, which would have side effects for a device or a pipe. */
 const O_PATH = 0o10000000
 
 /** @param path relative, with one character for each byte (latin1), as all paths in this folder */
@@ -21,7 +21,7 @@ export async function openInside(directory: string, path: string, flags: number)
       at = await open(pathBelow(`/proc/self/fd/${above.fd}`, name), O_PATH | constants.O_NOFOLLOW)
       await above.close()
     }
-    // A paused container may have a lease on the file, for which the call would otherwise wait.
+    // O_NONBLOCK: a paused container may hold a lease on the file, and the call would wait for it.
     return (await at.stat()).isFile() ? await open(`/proc/self/fd/${at.fd}`, flags | constants.O_NONBLOCK) : undefined
   } finally {
     await at.close()

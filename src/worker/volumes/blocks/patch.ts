@@ -4,11 +4,11 @@ import { createHash } from 'node:crypto'
 import { BLOCK_BYTES, type Block, DIGEST_BYTES, isZero } from './digests.ts'
 import { frameOf, malformed } from './frames.ts'
 
-/** The unit of holes. */
+/** Holes are detected in units of this size. */
 export const PAGE_BYTES = 4096
-/** For `find`. rsync is as fast for smaller files, and it alone knows which names belong to one file. */
+/** The `find` tests for a large file. rsync is as fast for smaller files, and only rsync preserves hard links. */
 export const LARGE_FILE_TESTS = ['-type', 'f', '-size', '+4095k', '-links', '1']
-/** rsync takes further large files, and those with longer paths. */
+/** Large files beyond this number, and those with longer paths, are left to rsync. */
 export const MAX_LARGE_FILES = 10_000
 export const MAX_PATH_BYTES = 1024
 export const MAX_FILE_BYTES = 2 ** 32 * BLOCK_BYTES
@@ -24,7 +24,7 @@ export interface LargeFile {
   readonly modified: string
 }
 
-/** Blocks that follow each other. */
+/** A run of consecutive blocks. */
 export interface Run {
   readonly position: number
   /** undefined: a page of zeros */
@@ -75,11 +75,11 @@ export class Checksum {
 
 type Changed = Pick<Block, 'index' | 'data'>
 
-/** Compares the sender's blocks of one file with the receiver's digests. A block that one side does not name has only zeros there. */
+/** Compares the sender's blocks of one file with the receiver's digests. A block that one side omits is all zeros on that side. */
 export class Comparison {
   readonly #theirs: Buffer
   readonly #checksum = new Checksum()
-  /** in `#theirs` */
+  /** offset in `#theirs` */
   #at = 0
 
   constructor(theirs: Buffer) {
@@ -87,7 +87,7 @@ export class Comparison {
     this.#theirs = theirs
   }
 
-  /** Yields the frames for the next blocks. They refer to the blocks' data. */
+  /** Yields the frames for the next blocks. The frames share memory with the blocks' data. */
   *take(blocks: readonly Block[]): Generator<readonly Buffer[]> {
     this.#checksum.add(blocks)
     const changed: Changed[] = []
@@ -119,7 +119,7 @@ export class Comparison {
   }
 }
 
-/** The runs refer to the blocks' data. */
+/** The runs share memory with the blocks' data. */
 export function runsOf(blocks: readonly Changed[]): readonly Run[] {
   const runs: { readonly position: number; readonly pages: (Buffer | undefined)[] }[] = []
   for (const [at, { index, data }] of blocks.entries()) {

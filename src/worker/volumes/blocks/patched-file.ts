@@ -9,7 +9,7 @@ import { malformed } from './frames.ts'
 import { openInside } from './open-inside.ts'
 import { type LargeFile, PAGE_BYTES, type Run } from './patch.ts'
 
-/** A write changes the time, and removes the file's capabilities. */
+/** Arguments of `cp` to save and restore a file's attributes, since a write changes its time and removes its capabilities. */
 const COPY_ATTRIBUTES = ['--attributes-only', '--preserve=mode,ownership,timestamps,xattr', '--']
 const ZERO_PAGE = Buffer.alloc(PAGE_BYTES)
 

@@ -12,13 +12,13 @@ import { Spool } from './spool.ts'
 
 export interface SendOptions {
   readonly directory: string
-  /** see `Scan.largeFiles`. If there are any, the note `changes` has offered blocks. */
+  /** See `Scan.largeFiles`. If there are any, the `changes` note has offered the receiver a block transfer. */
   readonly largeFiles: readonly string[]
   /** an unused path */
   readonly configFile: string
-  /** an unused path on the disk, if containers wait until `onRead` */
+  /** an unused path on the disk, set if containers stay paused until `onRead` */
   readonly spoolFile: string | undefined
-  /** From now on, the directory may change. */
+  /** Called when all files have been read, so that the directory may change again. */
   readonly onRead: () => void
 }
 

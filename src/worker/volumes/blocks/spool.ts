@@ -1,5 +1,5 @@
-// Sets the patches aside on the sender's disk, so that the containers need not wait for the network. When it has no more room, it sends
-// what it has and all that follows at once, and the pause lasts until that is done.
+// Buffers patches on the sender's disk, so that paused containers need not wait for the network. When there is no more room, it sends the
+// buffered data and all further patches directly, and the pause lasts until that is done.
 
 import { type FileHandle, open, rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -8,7 +8,7 @@ import { readFully } from './digests.ts'
 import { bytesIn, type Frames } from './frames.ts'
 
 const MAX_BYTES = 4 * 1024 ** 3
-/** More than the patch for one read of digests.ts. */
+/** Larger than the patch for one batch of `readBlocks` (digests.ts). */
 const BUFFER_BYTES = 5 * 1024 * 1024
 
 export class Spool {
@@ -23,7 +23,7 @@ export class Spool {
   /** resolves with the data if it could not be written */
   #storing: Promise<Buffer | undefined> = Promise.resolve(undefined)
 
-  /** @param path an unused one, if patches are to be set aside */
+  /** @param path an unused path for the spool file; undefined: patches are sent directly */
   constructor(frames: Frames, path: string | undefined) {
     this.#frames = frames
     this.#path = path
@@ -44,7 +44,7 @@ export class Spool {
     } else for (const part of parts) this.#filledBytes += part.copy(this.#buffers[0]!, this.#filledBytes)
   }
 
-  /** Sends what was set aside, and sets nothing more aside. */
+  /** Sends the buffered patches. Later ones are sent directly. */
   async flush(): Promise<void> {
     if (this.#path === undefined) return
     this.#path = undefined
