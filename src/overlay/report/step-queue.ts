@@ -13,6 +13,7 @@ export class StepQueue {
   #all = false
   #waiters: Waiter[] = []
   #running: Promise<void> | undefined
+  #isRunning = false
 
   /** @param step applies the records with these keys; `undefined`: all records */
   constructor(step: (keys: readonly DataPlaneKey[] | undefined) => Promise<void>) {
@@ -34,9 +35,7 @@ export class StepQueue {
     else this.#all = true
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject })
-      this.#running ??= this.#run().finally(() => {
-        this.#running = undefined
-      })
+      if (!this.#isRunning) this.#running = this.#run()
     })
   }
 
@@ -46,6 +45,7 @@ export class StepQueue {
   }
 
   async #run(): Promise<void> {
+    this.#isRunning = true
     while (this.#waiters.length > 0) {
       const waiters = this.#waiters
       const keys = this.#all ? undefined : [...this.#dirty.values()]
@@ -60,5 +60,6 @@ export class StepQueue {
         for (const { reject } of waiters) reject(error)
       }
     }
+    this.#isRunning = false
   }
 }
