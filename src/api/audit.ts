@@ -10,7 +10,7 @@ export const OUTCOMES = ['done', 'refused', 'failed'] as const
 export interface AuditRecord {
   /** RFC 3339, from the clock of the node that made the record */
   readonly Time: string
-  /** see `userName` */
+  /** who sent the request, in the format of `userName` */
   readonly User: string
   /** the user whom an admin impersonated */
   readonly As?: string | undefined
@@ -31,7 +31,7 @@ export interface AuditRecord {
   readonly Outcome: (typeof OUTCOMES)[number]
   /** The rule that refused the request, or the code of its error. The error's text may quote a secret, so it is never kept. */
   readonly Reason?: string | undefined
-  /** Set if this record summarizes repetitions of an earlier record: their number. `Time` is that of the last repetition. */
+  /** Set if this record stands for repetitions of an earlier record: how many there were. `Time` is the time of the last repetition. */
   readonly Count?: number | undefined
 }
 
@@ -41,7 +41,7 @@ export interface AuditedObject {
   readonly Name?: string | undefined
   readonly Stack?: string | undefined
   readonly Change?: 'create' | 'update' | 'remove' | undefined
-  /** set instead of `Change`: what a new release is going to do with a service */
+  /** What a new release is going to do with this service. It is set instead of `Change`, because the service has not changed yet. */
   readonly Planned?: AuditedObject['Change']
   /** paths of the changed fields */
   readonly Fields?: readonly string[] | undefined
@@ -53,7 +53,7 @@ export interface AuditedObject {
 
 /** A record in a file or in the answer of `GET /swarmd/audit`. */
 export interface AuditLine extends AuditRecord {
-  /** the same on every node */
+  /** the record's id, which is the same on every node */
   readonly ID: string
   /** Raft index of the entry that has committed the record; undefined in a record that only this node's file has */
   readonly Index?: number | undefined
@@ -86,7 +86,7 @@ export function isRead({ Request }: Pick<AuditRecord, 'Request'>): boolean {
   return Request.startsWith('GET ') || Request.startsWith('HEAD ')
 }
 
-/** Whether the record's updates return to earlier specs. */
+/** Whether the updates in this record are rollbacks, requested either by a release or for a single service. */
 export function isRollback({ Request, Release }: Pick<AuditRecord, 'Request' | 'Release'>): boolean {
   return Release ? Release.Cause !== 'deploy' : Request.includes('rollback=previous')
 }
@@ -104,19 +104,28 @@ export function storedRecord(record: AuditRecord): StoredRecord {
   return { user: record.User.slice(0, 128), topic, json }
 }
 
-/** @param members JSON members that go before those of the record, each followed by a comma */
+/**
+ * Formats a record as one line of JSON that includes its id.
+ * @param members further JSON members to put at the start of the object, each followed by a comma
+ */
 export function lineOf({ id, json }: IdentifiedRecord, members = ''): string {
   return `{${members}"ID":"${id}",${json.slice(1)}\n`
 }
 
-/** undefined if the JSON is too long. It is ASCII, so that user input cannot inject terminal escape codes or line breaks. */
+/**
+ * Returns the record as JSON, or undefined if that exceeds MAX_RECORD_BYTES. The JSON has only printable ASCII, so that user input cannot
+ * inject terminal escape codes or line breaks.
+ */
 function fittingJson(record: AuditRecord): string | undefined {
   const json = JSON.stringify(record)
   const ascii = json.length > MAX_RECORD_BYTES ? json : json.replace(/[^ -~]+/g, escapeUnits)
   return ascii.length > MAX_RECORD_BYTES ? undefined : ascii
 }
 
-/** Cuts lists sooner than strings, so that a record with many changed fields keeps readable names. */
+/**
+ * Cuts the record's lists to `most` items, and truncates its strings. The limit for strings falls only when `most` is below 8, so that a
+ * record with many changed fields keeps readable names.
+ */
 function shortened(record: AuditRecord, most: number): AuditRecord {
   const longest = 16 + 24 * Math.min(most, 8)
   const cut = (text: string): string => (text.length > longest ? `${text.slice(0, longest)}...` : text)

@@ -1,4 +1,4 @@
-// Channels in the API: `/swarmd/channels`. A client can write the address, but never read it.
+// The JSON of notification channels in the API (`/swarmd/channels`). A client can write a channel's address, but never read it.
 
 import { formatTime } from '../lib/time/clock.ts'
 import { LIMITS } from './limits.ts'
@@ -29,7 +29,7 @@ export interface ChannelJson {
   readonly ID: string
   readonly CreatedAt: string
   readonly Spec: Required<Omit<ChannelSpecJson, 'Address'>>
-  /** number of problems that the channel has not yet been told are resolved */
+  /** number of the channel's problems for which it has not yet got a "resolved" message */
   readonly Open: number
   /** RFC 3339; empty unless the channel is muted */
   readonly MutedUntil: string

@@ -5,7 +5,7 @@
 export const CLONE_REPORT_MS = 10_000
 
 export interface CloneRecord {
-  /** its IP address */
+  /** the IP address of the clone */
   readonly address: string
   /** RFC 3339 */
   readonly since: string

@@ -43,7 +43,7 @@ export function cleanUpOf(spec: SwarmSpec | undefined): CleanUpSettings {
 
 /** Limits for the logs of ended tasks that each node keeps. */
 export interface KeptLogSettings {
-  /** 0: none are kept */
+  /** the size limit; 0 means that nodes keep no logs of ended tasks */
   readonly sizeBytes: number
   readonly ageMs: number
 }

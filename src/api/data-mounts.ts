@@ -40,7 +40,10 @@ export function isVolumeName(name: string): boolean {
   return VOLUME_NAME.test(name)
 }
 
-/** @param scope the driver's scope as the engine reports it; managers do not know it */
+/**
+ * Classifies a volume's storage by its driver and the driver's options.
+ * @param scope the driver's scope as the engine reports it. Managers do not know the scope, and use the default.
+ */
 export function storageOf(driver: Driver | undefined, scope = 'local'): VolumeStorage {
   if (scope === 'global') return 'shared'
   if ((driver?.Name || 'local') !== 'local') return 'fixed'
@@ -49,7 +52,7 @@ export function storageOf(driver: Driver | undefined, scope = 'local'): VolumeSt
   return Object.keys(options).length > 0 ? 'fixed' : 'plain'
 }
 
-/** Each name appears once, even if the slot mounts it several times. */
+/** The volumes and bind mounts in which the slot keeps data. Each appears once, even if the slot mounts it several times. */
 export function dataMounts(slot: SlotSpec): readonly DataMount[] {
   const found = new Map<string, DataMount>()
   for (const spec of slot.spec.ContainerSpec?.Mounts ?? []) {

@@ -32,7 +32,7 @@ export interface Peer {
   readonly sparse?: boolean
   /** true: the node's kernel echoes probes, so lost probes indicate a fault; undefined for older versions and for a node that is down */
   readonly answersProbes?: boolean
-  /** as in the node's report */
+  /** the node's IPv6 support, copied from `DataPlaneReport.ipv6` */
   readonly ipv6?: Ipv6Support
 }
 
@@ -90,7 +90,10 @@ export interface OverlayEndpoint {
    * is up.
    */
   readonly lost?: boolean
-  /** true: swarmd has stopped on the container's node, which may be shutting down, or the node is silent; see `balancedOver` */
+  /**
+   * true: swarmd has stopped on the container's node, which may be shutting down, or that node is silent. New connections then prefer other
+   * containers; see `balancedOver`.
+   */
   readonly leaving?: boolean
   /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastDoubted`. */
   readonly doubt?: Doubt
@@ -99,16 +102,19 @@ export interface OverlayEndpoint {
    * traffic from published ports to the container too.
    */
   readonly encrypted: boolean
-  /** only set on the ingress network */
+  /** whether the container is the HTTP proxy or one of its back ends; only set on the ingress network */
   readonly httpRole?: HttpRole
   /**
-   * Only on the ingress network: the task's own target ports, by `published/protocol`. They differ from the service's while an update
-   * changes them. undefined in records from older managers.
+   * Maps each published port, as `port/protocol`, to the port in this task's container. While an update changes the target ports, they
+   * differ from those in the service's record. Only set on the ingress network; undefined in records from older managers.
    */
   readonly targets?: Readonly<Record<string, number>>
 }
 
-/** By severity. `narrow`: large packets do not reach the node. `silent`: none do. `dead`: it reports that it is gone or has failed. */
+/**
+ * Reasons to suspect that a container is unreachable, the mildest first. `narrow`: large packets do not reach its node. `silent`: no
+ * packets reach its node. `dead`: its node reports that the container is gone or has failed.
+ */
 const DOUBTS = ['narrow', 'silent', 'dead'] as const
 export type Doubt = (typeof DOUBTS)[number]
 
@@ -132,7 +138,7 @@ export interface OverlayService {
   readonly networkId: string
   readonly name: string
   readonly aliases: readonly string[]
-  /** undefined for a service without a stack, and in records from older managers */
+  /** the name of the service's stack; undefined for a service without a stack, and in records from older managers */
   readonly stack?: string
   /** IPv4 and IPv6 addresses; empty if the service uses DNS round robin (`dnsrr`) instead */
   readonly virtualIps: readonly string[]
@@ -191,15 +197,15 @@ export interface DataPlaneReport {
   readonly routes: readonly string[]
   /** `NodeRanges.subnet` as the data plane knows it; undefined from older versions, and from a data plane that does not work */
   readonly nodeSubnet?: string
-  /** The same for `NodeRanges.ipv6Prefix`. */
+  /** `NodeRanges.ipv6Prefix` as the data plane knows it; may be undefined, like `nodeSubnet` */
   readonly ipv6Prefix?: string
   /** true: the data plane supports `Peer.sparse`; undefined from older versions, and from a data plane that does not work */
   readonly takesSparsePeers?: boolean
   /** see `Peer.answersProbes` */
   readonly answersProbes?: boolean
-  /** undefined: there are none, or the version sends no probes */
+  /** the tunnels to other nodes that lose probes; undefined if there are none, or if the node's version sends no probes */
   readonly brokenPaths?: readonly BrokenPath[]
-  /** undefined: the machine has no IPv6 address, or runs an older version */
+  /** the node's IPv6 support; undefined if the machine has no IPv6 address, or runs an older version */
   readonly ipv6?: Ipv6Support
   /**
    * What does not work on this node, for example because another program uses a published port or the kernel lacks a
@@ -211,9 +217,9 @@ export interface DataPlaneReport {
 /** A tunnel to another node on which probes have been lost for some time, in one direction or both. */
 export interface BrokenPath {
   readonly nodeId: string
-  /** true: the tunnel over WireGuard */
+  /** whether the broken tunnel is the encrypted one (WireGuard) */
   readonly encrypted: boolean
-  /** the largest packet that passes between the two hosts; 0: none */
+  /** size of the largest packet that passes between the two hosts; 0 if no packet passes */
   readonly mtu: number
 }
 
@@ -222,7 +228,10 @@ export function hasFixedRanges({ port, nodeSubnet }: DataPlaneReport): boolean {
   return port > 0 && nodeSubnet === undefined
 }
 
-/** Whether the node must know all peers, because its version blocks containers only from the tunnel ports of known peers. */
+/**
+ * Whether the node must get the records of all peers, even in a large cluster. That is so for older versions: they keep their containers
+ * from sending to a node's tunnel port only if they have that node's record.
+ */
 export function needsAllPeers({ port, takesSparsePeers }: DataPlaneReport): boolean {
   return port > 0 && takesSparsePeers !== true
 }
@@ -281,8 +290,8 @@ export function leastDoubted(endpoints: readonly OverlayEndpoint[]): readonly Ov
 }
 
 /**
- * The end points of a service that get new connections. Those on a leaving node get them only if no others serve, or if clients would
- * lose their affinity at each restart of swarmd.
+ * The end points of a service that get new connections. End points on a `leaving` node are left out, unless no others are serving. With
+ * `affinity` they are never left out, because their clients would move to another task at each restart of swarmd.
  */
 export function balancedOver(endpoints: readonly OverlayEndpoint[], affinity: boolean): readonly OverlayEndpoint[] {
   const serving = leastDoubted(endpoints)

@@ -25,7 +25,7 @@ export const DISPATCHER_PROTOCOL_VERSION = 1
 /** The only message on a `/standby` connection: the manager has become the leader. The worker's `hello` then starts a session on it. */
 export const STANDBY_CALL = { kind: 'leads' } as const
 
-/** The longest interval between heartbeats of a worker whose manager has not set an interval. */
+/** The longest interval between a worker's heartbeats as long as the manager has not set an interval. */
 export const OWN_PACE_MS = 1_000
 
 const RETURN_GRACE_MS = 10_000
@@ -35,7 +35,10 @@ export function returnMs(periodMs: number): number {
   return Math.max(RETURN_GRACE_MS, periodMs)
 }
 
-/** How much an agreed heartbeat interval exceeds the default. This time is not silence, so a node survives equally long outages. */
+/**
+ * How much longer the heartbeat interval `pauseMs` is than the default. Neither side counts this extra time as silence, so a longer
+ * interval does not shorten the network outage that a node can survive.
+ */
 export function agreedSilenceMs(pauseMs: number): number {
   return Math.max(0, pauseMs - OWN_PACE_MS)
 }
@@ -80,11 +83,12 @@ export interface AttachmentRequest {
   /** addresses that the user requests, at most one IPv4 and one IPv6 address; empty: the manager chooses */
   readonly addresses: readonly string[]
   /**
-   * Set to give an existing attachment of this node the name and aliases, instead of creating a new attachment: its id. `addresses` are
-   * those of that attachment, so that an older manager refuses the request with NO_ADDRESS.
+   * The id of an existing attachment of this node. If it is set, that attachment gets the name and aliases, and no new one is created.
+   * `addresses` must then be the attachment's own: an older manager, which ignores this field, finds them taken and refuses with
+   * NO_ADDRESS.
    */
   readonly renames?: string
-  /** With `renames`: the container has stopped, so its names do not resolve. An older manager ignores that. */
+  /** Only with `renames`: the container has stopped, so its names must not resolve. An older manager ignores this field. */
   readonly isStopped?: boolean
 }
 
@@ -106,10 +110,10 @@ export interface ManagerAddress {
   readonly address: string
 }
 
-/** The optional fields are only for a manager with LEVELS.safeUpdates. */
+/** A worker's request to get a task's image from another node. Only a manager with LEVELS.safeUpdates knows the optional fields. */
 export interface ImageRequest {
   readonly taskId: string
-  /** The pull has failed or stalled, and the registry has not refused it. */
+  /** The registry seems to be down: the pull has failed or stalled, but the registry has not refused it. */
   readonly isRegistryDown?: boolean
   /** true: the request is for the image that the service is being updated to, not for the task's current image. */
   readonly isNext?: boolean
@@ -138,13 +142,13 @@ export type WorkerMessage =
        * fails. undefined from older workers, which wait a second instead.
        */
       readonly awaitsWithdrawals?: boolean
-      /** Whether `set` of `assignments` may have records in the short form of record-rows.ts. */
+      /** Whether the worker understands data plane records in the compact encoding of record-rows.ts. */
       readonly takesRows?: boolean
-      /** undefined from older workers, which cannot resume a session */
+      /** what the worker has from its previous session, so that it need not be sent again; older workers cannot resume, and omit this */
       readonly holdings?: Holdings
       /**
-       * Whether the manager may answer heartbeats before it sends the assignments. Never set if the worker has a fenced task: an answer
-       * would let that task start, although the assignments may have replaced it.
+       * Whether the manager may answer heartbeats before it sends the assignments. A worker never sets this if it has a fenced task, which
+       * may run only while a leader answers. An early answer would let that task start, although the leader may have replaced it.
        */
       readonly mayWait?: boolean
       /** identifies the worker's process across its sessions; undefined from older workers, which do not know `roll-call` */
@@ -158,7 +162,10 @@ export type WorkerMessage =
   | { readonly kind: 'managers' }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
-  /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers, like `wallMs`. `quiet`: see `HeartbeatPace.quietMs` */
+  /**
+   * `takesPace`: the worker sends its next heartbeat at the time that the answer's `nextMs` gives. `quiet`: this heartbeat needs no answer;
+   * see `HeartbeatPace.quietMs`. Older workers send neither `takesPace` nor `wallMs`.
+   */
   | {
       readonly kind: 'heartbeat'
       readonly sequence: number
@@ -184,7 +191,7 @@ export type WorkerMessage =
   | { readonly kind: 'goodbye'; readonly graceMs: number; readonly hasWitness?: boolean }
   /** The worker is about to stop, and its machine may shut down. The manager answers with `bypassed`. */
   | { readonly kind: 'leaving' }
-  /** the only message on the connection of a witness */
+  /** A report from swarmd-net while the node's swarmd is stopped (witness.ts). Its connection carries no other kind of message. */
   | { readonly kind: 'witness'; readonly sequence: number; readonly testimony: WitnessReport }
   /** The assignments up to this sequence number are on the worker's disk. Managers do not use it. */
   | { readonly kind: 'applied'; readonly sequence: number }
@@ -216,7 +223,7 @@ export type ManagerMessage =
        * older managers, which may never send `withdrawn`.
        */
       readonly tellsWithdrawals?: boolean
-      /** Whether the manager knows `leaving` and `witness`. */
+      /** Whether the manager understands the messages `leaving` and `witness`. */
       readonly takesDepartures?: boolean
       /** Whether the manager serves `/standby`. If so, the other managers probably do too. */
       readonly takesStandbys?: boolean
@@ -236,7 +243,7 @@ export type ManagerMessage =
   | SitesMessage
   /** Without `nextMs`, the worker chooses its own heartbeat interval. */
   | ({ readonly kind: 'heartbeat-ack'; readonly sequence: number } & Partial<HeartbeatPace>)
-  /** Two workers claim to be this node, and the leader asks whether both run. */
+  /** Two workers claim to be this node. The leader asks each to answer with `present`, to find out whether both are running. */
   | { readonly kind: 'roll-call'; readonly call: number }
   | { readonly kind: 'status-ack'; readonly sequence: number }
   | {
@@ -257,7 +264,7 @@ export type ManagerMessage =
       readonly sequence: number
       readonly set: readonly Assigned[]
       readonly removed: readonly AssignedKey[]
-      /** in the last message of an update; undefined from older managers */
+      /** digests for resuming the session later; only in the last message of an update, and never from older managers */
       readonly summary?: UpdateSummary
     }
   /**
@@ -270,7 +277,7 @@ export type ManagerMessage =
   | { readonly kind: 'attachment'; readonly requestId: string; readonly answer: AttachmentAnswer }
   /** `problem` is why the node still lacks the task's image; '' if it has it now. */
   | { readonly kind: 'image'; readonly taskId: string; readonly problem: string }
-  /** All images that the node is to fetch now; they replace the earlier ones. Only for workers with LEVELS.safeUpdates. */
+  /** The images that the node should prefetch for updates. The list replaces the previous one. Only for workers with LEVELS.safeUpdates. */
   | { readonly kind: 'next-images'; readonly images: readonly NextImage[] }
   /**
    * Tells the worker to open a `/bulk` connection, and to answer `request` there with StreamFrames. The connection goes
@@ -296,17 +303,20 @@ export type ManagerMessage =
        * certificates. undefined from older managers.
        */
       readonly trust?: { readonly issuer: string; readonly roots: readonly string[] }
-      /** undefined from older managers means `swarmd` */
+      /** which API a task gets when it mounts the Docker socket; older managers omit this, which means `swarmd` */
       readonly taskSocket?: TaskSocketKind
       /** when the worker removes unused images and containers; undefined from older managers: never */
       readonly cleanUp?: CleanUpSettings
-      /** images that the clean-up must not remove; only built images while the clean-up is off; undefined from older managers */
+      /**
+       * The images that the worker's clean-up must not remove. While the clean-up is off, only images from `stack deploy --build` are
+       * listed. Older managers omit this field.
+       */
       readonly keptImages?: readonly string[]
-      /** undefined from older managers: use the defaults */
+      /** limits for the logs of ended tasks; older managers omit this, and the worker then uses the defaults */
       readonly keptLogs?: KeptLogSettings
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number
-      /** undefined from older managers: use the defaults */
+      /** the address ranges for the data plane's own use; older managers omit this, and the worker then uses the defaults */
       readonly nodeRanges?: NodeRanges
     }
 
@@ -332,9 +342,9 @@ export const SESSION_CLOSE = {
  */
 export const DETAILS_FRAME: Uint8Array = new Uint8Array(8)
 
-/** only for workers with LEVELS.keptLogs */
+/** Requests about the logs that a node keeps of ended tasks. Only workers with LEVELS.keptLogs understand them. */
 export type KeptLogsRequest =
-  /** see KEPT_STREAM */
+  /** Reads the kept logs that match the query. KEPT_STREAM describes the metadata frames in the answer. */
   | { readonly kind: 'kept-logs'; readonly query: KeptQuery; readonly options: LogOptions }
   /** answered with the number of deleted logs, as text */
   | { readonly kind: 'delete-logs'; readonly serviceName: string }
@@ -355,7 +365,10 @@ export type StreamRequest =
    * (see Tunnel).
    */
   | { readonly kind: 'tunnel' }
-  /** a tunnel for any NodeCommand, despite its name; only for nodes whose description has `VolumeProblem` */
+  /**
+   * Opens a tunnel for one NodeCommand. Despite the name `volume`, the command may be of any kind. Only nodes whose description has the
+   * field `VolumeProblem` understand this request.
+   */
   | { readonly kind: 'volume'; readonly order: NodeCommand }
 
 /**

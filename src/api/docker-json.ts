@@ -74,7 +74,7 @@ export interface TaskJson extends ObjectJson {
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }
   readonly JobIteration?: { readonly Index?: number }
-  /** Only swarmd sends these three fields. See Task and TaskOrigin in src/api/objects.ts. */
+  /** Only swarmd sends this field and those below it. See Task and TaskOrigin in src/api/objects.ts. */
   readonly Failures?: number
   readonly StartAfter?: string
   readonly TurnAt?: string

@@ -2,13 +2,16 @@
 
 import type { NodeDescription } from './spec.ts'
 
-/** `containers-stop`: the engine is shutting down and has signalled its containers. `no-containers`: the node counts as down. */
+/**
+ * What an outage of the engine means for the node's containers. `containers-stay`: they may keep running. `containers-stop`: the engine is
+ * shutting down and has signalled them. `no-containers`: none is left, so the node counts as down.
+ */
 export type EngineOutage = NonNullable<NodeDescription['EngineOutage']>
 
 /** An engine that is unreachable for this long is not merely restarting. */
 export const OUTAGE_MS = 15_000
 
-/** Older workers report only `EngineProblem`. */
+/** Whether the node's engine is unavailable. Both fields are checked, because older workers report only `EngineProblem`. */
 export function lacksEngine({ EngineOutage, EngineProblem }: NodeDescription): boolean {
   return EngineOutage !== undefined || EngineProblem !== undefined
 }

@@ -25,13 +25,13 @@ export const LEVELS = {
   looseDurations: 5,
   /** managers use the lineages of volumes (volumes/lineage.ts) for their decisions */
   lineages: 6,
-  /** managers tell nodes their node subnet and entry address */
+  /** managers send nodes the cluster's node subnet and entry address (node-ranges.ts) */
   nodeRanges: 7,
   /** An older leader would allocate subnets and a VXLAN id for a node-local network. */
   nodeLocalNetworks: 7,
-  /** managers tell nodes the reserved ranges too */
+  /** managers also send nodes the other address ranges of the data plane (RESERVED_RANGES in node-ranges.ts) */
   reservedRanges: 8,
-  /** labels that publish an address for one target port */
+  /** labels that choose the addresses of a published port by its target port (publish-addresses.ts) */
   targetAddresses: 8,
   /** proxies support conditions, headers, other servers and HTTPS back ends */
   routeSteps: 8,
@@ -59,7 +59,9 @@ export const LEVELS = {
   transferPort: 11,
   /** A new task is prepared while the old task runs. An older leader would run both at once, or kill a migration. */
   safeUpdates: 12,
-  /** An older leader would ignore the networks, secrets and configs that come with a release, and its clean-up. */
+  /**
+   * An older leader would ignore the networks, secrets and configs that come with a release, and the list of objects to remove after it.
+   */
   releaseObjects: 12,
   /** managers store the ports on which tasks listen */
   listeningPorts: 12,
@@ -78,16 +80,17 @@ interface Leveled {
   readonly featureLevel: number
 }
 
-/** @param holder the cluster or a node; undefined (no cluster yet) gives false */
+/** Whether `holder`, which is the cluster or a node, supports the feature. Returns false for undefined, which means no cluster yet. */
 export function hasFeature(holder: Leveled | undefined, feature: Feature): boolean {
   return holder !== undefined && holder.featureLevel >= LEVELS[feature]
 }
 
 /**
- * Refuses a feature that a manager is too old for: as the leader, it would ignore the feature, or refuse other commands because of it.
- * @param what the subject of the message, in the singular: "autolock"
- * @param code FEATURE_LEVEL (status 501) for a whole route, which clients then treat as missing
- * @throws {CodedError} `code`
+ * Throws if the cluster's feature level is below `level`. Some manager is then too old for the feature: if it became the leader, it would
+ * ignore the feature, or refuse other commands because of it.
+ * @param what the feature's name in the message, in the singular: "autolock"
+ * @param code the error's code. With FEATURE_LEVEL (status 501), clients treat the whole API route as missing.
+ * @throws {CodedError} with the code `code`
  */
 export function requireLevel(
   cluster: Leveled | undefined,

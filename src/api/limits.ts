@@ -20,7 +20,7 @@ export const LIMITS = {
   labels: 10_000,
   /** All labels of one object. Services are limited by `specBytes` instead. */
   labelBytes: 480 * KIB,
-  /** A service that was updated holds each port four times, and must still fit into a transaction. */
+  /** Published ports per service. An updated service stores each port four times, and must still fit into one transaction. */
   servicePorts: 3_800,
   /** Characters that all templates of a service may read and write in total. Linux refuses a larger environment anyway. */
   serviceTemplateCharacters: 4 * MIB,
@@ -31,17 +31,19 @@ export const LIMITS = {
   storeBytes: 448 * MIB,
   /** All secrets and configs, as JSON. A client holds the list of configs in one string. */
   storedPayloadBytes: 256 * MIB,
-  /** In the report of one node. */
+  /** Failing HTTP routes in the report of one node. */
   failingRoutes: 100,
   /** Images that one node prefetches for updates at a time. Further images follow as updates end. */
   nextImages: 100,
   /** Objects of each kind in one stack: services, networks, secrets and configs. */
   stackObjects: 10_000,
-  /** A release names all its services in one transaction. */
+  /** Services per release. The limit exists because a release lists all its services in one transaction. */
   releaseServices: 2_000,
   /** Networks, secrets and configs that one deployment may remove. The next deployment continues with the rest. */
   cleanedObjects: 500,
-  /** Digests in a worker's `hello`, one per network. The leader resends the records of any further networks. */
+  /**
+   * Digests in a worker's `hello` (resumption.ts), of which there is one per network. The leader resends the records of further networks.
+   */
   resumedSections: 10_000,
   /** Steps per kind of hook in one service. */
   hookSteps: 20,
@@ -56,9 +58,9 @@ export const LIMITS = {
   stackExceptions: 200,
   /** The unpacked size of an image from `--build`, per platform. */
   builtImageBytes: 20 * 1024 * MIB,
-  /** The Docker Engine accepts no more layers. */
+  /** Layers per image. The Docker Engine accepts no more. */
   imageLayers: 127,
-  /** Limited by the number of fingerprints that fit into an image tag. */
+  /** Platforms per built image. The image's tag contains a fingerprint for each platform, and has no room for more. */
   buildPlatforms: 4,
   scheduleCharacters: 500,
   /** Entries in the history of one job. */
@@ -81,14 +83,14 @@ export const LIMITS = {
   expandedPorts: 50_000,
   /** Files and folders of one `stack watch`. */
   watchedFiles: 100_000,
-  /** Per service. */
+  /** Rules of `stack watch` per service. */
   watchRules: 100,
-  /** Per `ignore` or `include`. */
+  /** Characters in the patterns of one `ignore` or `include` of a watch rule. */
   watchPatternCharacters: 16 * KIB,
   /** The files of one sync, which swarmctl holds in memory. */
   syncBytes: 256 * MIB,
   users: 1_000,
-  /** Per user, or per service with a role. */
+  /** Stacks that can be granted to one user, or to one service with a role. */
   grantedStacks: 200,
   stackNameCharacters: 255,
   contextAddresses: 16,
@@ -113,10 +115,10 @@ export const LIMITS = {
   usageReportBytes: 32 * MIB,
   /** Direct connections of one node to others. Further transfers pass through the leader. */
   linksPerNode: 128,
-  /** Open WebSockets of one `swarmctl ui`. A tab has a few. */
+  /** Open WebSockets of one `swarmctl ui` process. Each browser tab opens a few. */
   pageStreams: 200,
   /** Concurrent actions of `swarmctl ui`; also the limit for plans that wait to be deployed. */
   pageActions: 16,
-  /** Room for a Compose file of `textFileBytes`, as JSON. */
+  /** One message from the web UI's page. It must have room for a Compose file of `textFileBytes`, encoded as JSON. */
   pageMessageBytes: 9 * MIB,
 } as const

@@ -5,7 +5,7 @@ import type { EndpointSpec } from './spec.ts'
 
 /** How long a new task without a health check may take to listen on the same ports as its predecessor. */
 export const LISTEN_MAX_MS = 60_000
-/** A program that has listened on other ports for this long has probably changed its ports. */
+/** If a new task has listened for this long on other ports than its predecessor did, its program has probably changed its ports. */
 export const MOVED_AFTER_MS = 10_000
 
 /** The container's TCP ports that are published, in either mode. */

@@ -1,5 +1,6 @@
-// Status messages for a missing node that the leader waits for: because many nodes are silent (manager/dispatcher/loss-brake.ts), or after
-// a restore. The state is kept in the message, because managers of all versions replace the message when the node returns or goes down.
+// The status messages of a missing node that the leader still waits for, either because many nodes are silent at once
+// (manager/dispatcher/loss-brake.ts) or after a restore. The message itself records that the leader is waiting. It is used instead of a new
+// field, because managers of all versions replace the message when the node returns or goes down.
 
 import { mayLoseContainers } from './engine-outage.ts'
 import type { Node } from './objects.ts'

@@ -46,7 +46,7 @@ export interface ProbeResult {
 
 export interface ProbeAnswer {
   readonly results: readonly ProbeResult[]
-  /** Only set if no interface of the host has the address of the node's tunnels: that address, and some that the host has. */
+  /** Set only if the host lacks the address that the node uses for its tunnels. `others` lists some addresses that the host does have. */
   readonly lacksAddress?: { readonly address: string; readonly others: readonly string[] }
   /** texts for users: what the host's own firewall drops; undefined from older versions */
   readonly hostProblems?: readonly string[]

@@ -10,15 +10,15 @@ export const BACKEND_SUBNET_LABEL = 'io.swarmctl.backend-subnet'
 export const IPV6_PREFIX_LABEL = 'io.swarmctl.ipv6-prefix'
 
 export interface NodeRanges {
-  /** Its first half is for containers that only need outgoing connections, its second half for WireGuard. */
+  /** The node subnet. Its first half is for containers that only need outgoing connections, its second half for WireGuard. */
   readonly subnet: string
   /** Published ports lead to this address on each host. Further nodes on one host take the next addresses. */
   readonly entryAddress: string
-  /** Contains a /30 for the link between a host and each data plane on it. */
+  /** The subnet for the virtual network links between a host and its data planes. Each such link gets a /30 of it. */
   readonly linkSubnet: string
   /** The virtual addresses of the HTTP proxy's back ends. They exist only between a proxy and the data plane of its node. */
   readonly backendSubnet: string
-  /** Contains the IPv6 addresses of the gateway network and of the link to the host. It must be the same on all nodes. */
+  /** The prefix of the IPv6 addresses on the gateway network and between a data plane and its host. It must be the same on all nodes. */
   readonly ipv6Prefix: string
 }
 
@@ -44,7 +44,10 @@ export interface ReservedRange {
   readonly others: readonly string[]
   /** Whether the cluster's networks must not overlap with the range. */
   readonly excludesNetworks: boolean
-  /** For messages: who can no longer reach addresses that a host route has in this range, as a subject and verb. */
+  /**
+   * Says who is affected if a route of the host overlaps with the range. It is the subject and verb of a message that continues with "not
+   * reach what is behind it", such as "the HTTP proxy does".
+   */
   readonly losers: string
 }
 
@@ -55,7 +58,7 @@ export const RESERVED_RANGES: readonly ReservedRange[] = [
     summary: 'the subnet of the link between each host and its data plane',
     space: '169.254.0.0/16',
     prefix: 24,
-    // RFC 3927 reserves the first and the last /24. Clouds have their metadata, name and time servers in the other two.
+    // RFC 3927 reserves the first and the last /24. Clouds use 169.254.169.0/24 and 169.254.170.0/24 for metadata, name and time servers.
     except: ['169.254.0.0/24', '169.254.169.0/24', '169.254.170.0/24', '169.254.255.0/24'],
     others: ['169.254.177.0/24', '169.254.237.0/24'],
     excludesNetworks: true,
@@ -85,7 +88,7 @@ export const RESERVED_RANGES: readonly ReservedRange[] = [
   },
 ]
 
-/** Half of the smallest node subnet has addresses for 4,094 nodes. */
+/** The allowed prefix lengths of the node subnet. Even in a /19, each half has addresses for 4,094 nodes. */
 export const NODE_SUBNET_PREFIXES = { min: 15, max: 19 } as const
 /** The highest last byte of an entry address. Further nodes on the same host use the addresses above it. */
 export const ENTRY_BYTE_MAX = 190
@@ -105,7 +108,7 @@ export function nodeRangesOf(spec: SwarmSpec | undefined): NodeRanges {
   }
 }
 
-/** @param known undefined if an older version has sent or stored none */
+/** Returns the default ranges if `known` is undefined, as in messages and files from an older version. */
 export function completeRanges(known: NodeRanges | undefined): NodeRanges {
   return known ?? DEFAULT_NODE_RANGES
 }
@@ -115,8 +118,9 @@ export function fitsRange({ space, prefix, except }: ReservedRange, text: string
 }
 
 /**
- * Whether the route or network `other` collides with `subnet`, a candidate for the range. A route that covers the whole `space` does not
- * count: many hosts route all of 169.254.0.0/16 or fd00::/8, which does not show the addresses in use, and cannot be avoided.
+ * Whether the route or network `other` overlaps with `subnet`, a candidate for the reserved range. A route that covers the range's whole
+ * `space` is ignored. Many hosts route all of 169.254.0.0/16 or fd00::/8; such a route says nothing about the addresses in use, and no
+ * candidate could avoid it.
  */
 export function collides({ space }: ReservedRange, subnet: string, other: Cidr): boolean {
   const [own, whole] = [parseCidr(subnet), parseCidr(space)]
@@ -135,7 +139,10 @@ export function isNodeSubnet(text: string): boolean {
   return prefix >= NODE_SUBNET_PREFIXES.min && prefix <= NODE_SUBNET_PREFIXES.max
 }
 
-/** An entry address is private, because common firewall recipes recognise containers by private addresses. */
+/**
+ * Whether the text is a valid `NodeRanges.entryAddress`. It must be a private address, because common firewall recipes recognise containers
+ * by their private addresses.
+ */
 export function isEntryAddress(text: string): boolean {
   const last = Number((parseAddress(text)?.value ?? 0n) & 0xffn)
   return subnetWithin(`${text}/32`, PRIVATE_SPACE) !== undefined && last >= 1 && last <= ENTRY_BYTE_MAX

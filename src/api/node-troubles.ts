@@ -2,7 +2,7 @@
 
 /** A route whose requests keep getting 5xx, or no answer, at the node's proxy. */
 export interface FailingRoute {
-  /** as in the access log */
+  /** the URL of the route, as the access log shows it */
   readonly Route: string
   readonly Service: string
   /** status of the last failed request; CLIENT_LEFT if it got no response */

@@ -89,11 +89,11 @@ export interface Cluster extends Base {
   readonly featureLevel: number
   /** The key that `swarm unlock` asks for, in base64; empty without autolock. */
   readonly unlockKey: string
-  /** Whether a slot's tasks return to the node with their volumes by default. Not set in clusters that an older version created. */
+  /** Whether a slot's tasks by default return to the node that has their volumes. Not set in clusters that an older version created. */
   readonly volumesStay?: boolean
   /**
-   * Changes with each restore or `--force-new-cluster`, after which the nodes' disks may be newer than the store. `nodeIds`: the nodes in
-   * the store at that time.
+   * Identifies the time since the last restore or `--force-new-cluster`, after which the nodes' disks may be newer than the store. Each
+   * such event sets a new `id`. `nodeIds` are the nodes that the store contained at that moment.
    */
   readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
 }
@@ -103,7 +103,7 @@ export interface Node extends Base {
   readonly spec: NodeSpec
   /** The current role, from the node's certificate; `spec.Role` is the desired role. */
   readonly role: 'worker' | 'manager'
-  /** reported by the worker when it registers and when it changes */
+  /** what the worker reports about its machine, when it registers and whenever something changes */
   readonly description: NodeDescription
   readonly status: {
     readonly state: NodeState
@@ -134,19 +134,25 @@ export interface Node extends Base {
    */
   readonly readySince?: string
   /**
-   * Set from a planned stop of the node's swarmd until its return; meanwhile new connections prefer tasks on other nodes. A node
-   * that only reboots is expected back by this time (RFC 3339), even if it is down earlier.
+   * Set from a planned stop of the node's swarmd until swarmd returns; meanwhile, new connections prefer tasks on other nodes. The value is
+   * the time (RFC 3339) by which the node should be back if it only reboots. The node may be marked down before that time.
    */
   readonly awayUntil?: string
-  /** How far the node's clock is ahead of the leader's; only set while they differ. */
+  /** How far the node's clock is ahead of the leader's clock; only set while the two clocks differ. */
   readonly clockAheadMs?: number
-  /** Set on a node that is down because it is shutting down: tasks that may still write, so their successors must wait. */
+  /**
+   * Only set on a node that is down because its machine is shutting down. These tasks may still be writing to their mounts, so their
+   * successors must wait.
+   */
   readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
   readonly awaitedUntil?: string
-  /** The length of that wait, which restarts if a wrong clock produced `awaitedUntil`. An older swarmd does not set it. */
+  /**
+   * The duration of the wait that ends at `awaitedUntil`. With it, the leader can restart the wait if `awaitedUntil` came from a wrong
+   * clock. An older swarmd does not set this field.
+   */
   readonly awaitedMs?: number
-  /** the last `Cluster.history.id` under which the node reported its volumes */
+  /** The value that `Cluster.history.id` had when the node last reported its volumes. It shows whether it has reported since a restore. */
   readonly surveyedIn?: string
   /**
    * Only set if the cluster rebalances onto nodes that join or return. While the node takes no tasks, the value is
@@ -203,9 +209,15 @@ export interface Service extends Base {
   readonly runs?: JobRuns
   /** the current or last rebalancing of the service's tasks */
   readonly rebalance?: Rebalance
-  /** The volumes that a deployer has added. A worker rejects a task if such a volume has a driver or options on its node. */
+  /**
+   * The named volumes that a non-admin has added to the spec. A worker rejects the task if such a volume already exists on its node with a
+   * driver or options, because only an admin may mount those.
+   */
   readonly plainVolumes?: readonly string[]
-  /** Only managers set the role, so no label can turn a service into the proxy, which gets private keys. */
+  /**
+   * Whether the service is the HTTP proxy or one of its back ends. Only managers set this field, so no label can turn a service into the
+   * proxy, which gets private keys.
+   */
   readonly httpRole?: HttpRole
   /** the last release that wrote the spec; a new leader uses it to tell which steps are already applied */
   readonly releaseId?: string
@@ -216,7 +228,7 @@ export interface Service extends Base {
 export interface JobStatus {
   readonly iteration: number
   readonly lastExecution: string
-  /** The iteration gets no more tasks, and no command waits for it. A running task may finish. */
+  /** Set if the current iteration of the job gets no more tasks, and no command waits for it. A task that already runs may finish. */
   readonly isIdle?: true
 }
 
@@ -266,9 +278,9 @@ export interface UpdateProgress {
   readonly specVersion: number
   /** ids of the update's tasks that have failed, without duplicates */
   readonly failedTaskIds: readonly string[]
-  /** the keys of their slots, so that a slot counts once towards the allowed ratio; undefined from older leaders */
+  /** the keys of the failed tasks' slots, so that each slot counts only once towards the failure ratio; undefined from older leaders */
   readonly failedSlots?: readonly string[]
-  /** The first failure after the monitor period. It counts only if a second failure follows. */
+  /** The first task that failed after its monitor period. It counts as a failure of the update only if a second such failure follows. */
   readonly lateFailure?: { readonly taskId: string; readonly slot: string }
   readonly totalSlots: number
   /**
@@ -278,7 +290,7 @@ export interface UpdateProgress {
   readonly lastSlotDoneAt: string
   /** Since when the update has been unable to stop the next old task (RFC 3339). */
   readonly waitsSince?: string
-  /** Set with `waitsSince`. undefined from older leaders, which wait only for a node. */
+  /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
   readonly waitsFor?: 'node' | 'image' | 'new-task'
 }
 
@@ -310,17 +322,17 @@ export interface TaskStatus {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the image exposes; only back ends of the HTTP proxy report them */
   readonly exposedPorts?: readonly number[]
-  /** An older follower stores this field without reading it, and an older leader drops it from a worker's report. */
+  /** Details of the task's failure, from its worker. An older follower stores them unread; an older leader drops them from the report. */
   readonly cause?: TaskCause
   /** Why the task is pending, as a structured form of `error`. Older leaders write only `error`. */
   readonly wait?: TaskWait
-  /** The leader has rejected the task, because its node no longer fits it. */
+  /** Set if the leader has rejected the task because the task's node no longer satisfies its requirements. */
   readonly isMisplaced?: true
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
   /**
-   * TCP ports on which the program takes connections from outside, from the state `running` on; an ended task keeps them. undefined from
-   * older workers, and for jobs.
+   * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, and
+   * stay in the status when the task ends. undefined for jobs, and from older workers.
    */
   readonly listeningPorts?: readonly number[]
   /** the `awaitedPorts` on which the task was still not listening when the wait timed out */
@@ -373,13 +385,19 @@ export interface Task extends Base {
    * with this number. A task that runs for a minute resets the number to 0. undefined means 0.
    */
   readonly failures?: number
-  /** The leader that created the task enforced the socket role in `serviceLabels`. An older leader would give the task admin rights. */
+  /**
+   * Set if the leader that created the task enforces the role for the Docker socket that `serviceLabels` request. A task that an older
+   * leader created lacks this flag, and may have a socket with admin rights.
+   */
   readonly hasRoleSocket?: true
-  /** set on the task of a `pre_start` step */
+  /** only on the task of a `pre_start` step: the replica whose volumes and template values the task uses */
   readonly standsFor?: StandsFor
   /** why the task was created */
   readonly origin?: TaskOrigin
-  /** Without a health check, the task counts as running once it listens on these TCP ports. undefined: predecessor's ports unknown. */
+  /**
+   * The TCP ports on which a task without a health check must listen before it counts as running. They are normally those of its
+   * predecessor. undefined if the predecessor's ports are unknown.
+   */
   readonly awaitedPorts?: readonly number[]
   /**
    * For tasks of an update: when the leader saw that the task was running or had ended (RFC 3339). The update's delay
@@ -399,8 +417,8 @@ export interface Task extends Base {
   /** How the scheduler chose the task's node; undefined if there was no choice, as for tasks of global services. */
   readonly placement?: TaskPlacement
   /**
-   * The task reuses the resources that its slot's other tasks have reserved on the node, so it must not start before they have ended. Only
-   * from feature level 12 on, because the store of an older manager would refuse the assignment.
+   * The task reuses the resources that the other tasks of its slot have reserved on the node, so it must not start before these tasks have
+   * ended. It is set only from feature level 12 on, because the store of an older manager would refuse the assignment.
    */
   readonly sharesRoom?: true
   /** The nodes that had rejected the spec when the task was created (placement/rejections.ts). From feature level 12 on. */
@@ -409,10 +427,10 @@ export interface Task extends Base {
     readonly nodeIds: readonly string[]
     /** how many times in a row a listed node has rejected the slot again */
     readonly repeats: number
-    /** Raft index from which rejections are counted */
+    /** Raft index at which a node last accepted the spec after rejecting it, or 0. Rejections before this index no longer count. */
     readonly since: number
   }
-  /** the service's role when the task was created */
+  /** a copy of `Service.httpRole` from the time when the task was created */
   readonly httpRole?: HttpRole
   /** a copy of `Service.plainVolumes` */
   readonly plainVolumes?: readonly string[]
@@ -420,7 +438,7 @@ export interface Task extends Base {
   readonly requiredVolumes?: readonly RequiredVolume[]
   /** names of the volumes that no other task may write to while this one runs */
   readonly soleWriterOf?: readonly string[]
-  /** text for users if the task does not start on its slot's newest data */
+  /** a notice for users, set if the task starts with data that is not the newest data of its slot */
   readonly volumeNotice?: string
   /**
    * The worker stops the task when no leader has answered it for this long, because managers then start a successor

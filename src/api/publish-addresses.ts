@@ -52,7 +52,10 @@ export function addressesOfPort(labels: Labels | undefined, port: PortConfig): r
   return labels?.[labelOfPort(port)]?.split(',').map((part) => part.trim()) ?? []
 }
 
-/** Like `addressesOfPort`, for a port of an endpoint or a task's status, which has a number even if the spec gives none. */
+/**
+ * Like `addressesOfPort`, but for a port from a service's endpoint or a task's status. Such a port always has a published number, even if
+ * the spec left the choice to the cluster, so the label for its target port is tried too.
+ */
 export function addressesOfOpenPort({ Labels, EndpointSpec }: ServiceSpec, port: PortConfig): readonly string[] {
   const own = addressesOfPort(Labels, port)
   const ofTarget = addressesOfPort(Labels, { ...port, PublishedPort: 0 })

@@ -9,7 +9,7 @@ const PEER = 1
 
 export type RecordRow = ReturnType<typeof endpointRow> | ReturnType<typeof peerRow>
 
-/** Other kinds of records stay as they are. */
+/** Encodes the record of an end point or a peer as a row. Records of other kinds are returned unchanged. */
 export function shortened(record: DataPlaneRecord): DataPlaneRecord | RecordRow {
   if (record.kind === 'end-point') return endpointRow(record.endpoint)
   return record.kind === 'peer' ? peerRow(record.peer) : record

@@ -40,7 +40,10 @@ export function decodeLogin(header: string): RegistryLogin {
   }
 }
 
-/** Whether the header has a password or a token. With a credential helper, a logout leaves an entry with only the registry's name. */
+/**
+ * Whether the header has a password or a token. It may have neither: with a credential helper, `docker logout` leaves an entry that has
+ * only the registry's name.
+ */
 export function hasCredentials(header: string): boolean {
   const { password, identitytoken, registrytoken } = decodeLogin(header)
   return (password ?? identitytoken ?? registrytoken) !== undefined

@@ -38,7 +38,7 @@ export function labelledUsers(labels: Labels | undefined): readonly UserRecord[]
     })
 }
 
-/** Older managers ignore the field `others`. */
+/** Adds the label that grants `name` access with this certificate. Older managers ignore its part `others`, the further addresses. */
 export function withAccess(labels: Labels | undefined, name: string, certificate: UserCertificate): Labels {
   const { serial, root, until, addresses } = certificate
   const others = addresses.length > 1 ? `,others=${addresses.slice(1).join(' ')}` : ''
@@ -81,7 +81,7 @@ export interface AccessRequestJson {
   readonly Request?: string
   /** tcp://host:port; default: the address of the manager that receives the request, followed by those of the others */
   readonly Address?: string
-  /** further addresses, which need `Address` */
+  /** further addresses of managers; only allowed together with `Address` */
   readonly OtherAddresses?: readonly string[]
   /** in nanoseconds, like all durations of the API */
   readonly Expiry?: number
@@ -118,6 +118,6 @@ export interface GrantedAccessJson extends AccessJson {
   readonly RootCertificates: string
   /** The user did not exist, and was created as an admin. */
   readonly NewUser?: boolean
-  /** The certificate expires earlier than the default, because the caller's own certificate does. */
+  /** Set if the certificate expires earlier than by default, because it may not outlast the caller's own certificate. */
   readonly Shortened?: boolean
 }

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto'
 import type { DataPlaneRecord } from './data-plane.ts'
 import type { TaskStatus } from './objects.ts'
 
-/** tasks, secrets, configs, networks and registry logins */
+/** The name of the section that contains tasks, secrets, configs, networks and registry logins. */
 export const OBJECTS = '/objects'
 export const PEERS = '/peers'
 
@@ -16,7 +16,7 @@ export type Digests = readonly (readonly [section: string, digest: number])[]
 /** The state that a worker already has when it opens a session. */
 export interface Holdings {
   readonly digests: Digests
-  /** `statusDigest` of the worker's tasks, as the worker knows them */
+  /** the `statusDigest` of the task statuses that the worker has */
   readonly statuses: number
 }
 
@@ -54,7 +54,10 @@ export function withMember(sum: number, added: number, removed = 0): number {
   return (((sum + added) % MODULUS) + MODULUS - removed) % MODULUS
 }
 
-/** Equal on a worker and its leader if neither has a status that the other lacks. @param tasks sorted by id */
+/**
+ * A digest of the tasks' statuses. A worker and its leader get the same digest if neither has a status that the other lacks.
+ * @param tasks the worker's tasks, sorted by id
+ */
 export function statusDigest(tasks: readonly { readonly id: string; readonly status: TaskStatus }[]): number {
   return digestOf(tasks.map(({ id, status }) => `${id} ${status.state} ${status.timestamp}`).join('\n'))
 }

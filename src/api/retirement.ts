@@ -7,9 +7,9 @@ export interface HoldJson {
   readonly ID: string
   /** such as `volume shop_data` */
   readonly Subject: string
-  /** whether the managers resolve the hold without the user */
+  /** whether the hold will end by itself, because the managers resolve it without the user's help */
   readonly Passes: boolean
-  /** what is happening now, or why nothing is */
+  /** what the managers are doing to end the hold, or why they can do nothing */
   readonly State: string
   /** what would be lost if the node left now */
   readonly Loss?: string
@@ -54,7 +54,10 @@ export function holdsText(holds: readonly HoldJson[]): string {
   ].join('\n')
 }
 
-/** The refusal of `swarm leave` and `node rm`. @param node such as `this node` or `node n2` */
+/**
+ * The error text with which `swarm leave` and `node rm` refuse.
+ * @param node how the text names the node, such as `this node` or `node n2`
+ */
 export function retirementRefusal(node: string, holds: readonly HoldJson[]): string {
   return `${node} has data that would stay behind:\n${holdsText(holds)}\nUse \`--force\` to accept the loss.`
 }

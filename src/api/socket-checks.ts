@@ -1,4 +1,5 @@
-// Which tasks get a role-restricted Docker socket, and which mounts bypass it. A task without a role is an admin, so if in doubt, refuse.
+// Decides which tasks get a Docker socket that is restricted to a role, and finds mounts that would bypass this socket. A task that gets
+// the socket without a role has admin rights, so these checks refuse a spec when in doubt.
 
 import { posix } from 'node:path'
 import { suggestions } from '../lib/text/suggest.ts'
@@ -81,7 +82,7 @@ function showsSocket(path: string): boolean {
   return SOCKET_PLACES.some((place) => overlaps(plainPath(path), place))
 }
 
-/** /var/run is a link to /run. */
+/** Normalizes a path. /var/run becomes /run, because it is a symbolic link to that folder. */
 function plainPath(path: string): string {
   return posix
     .normalize(path)

@@ -308,25 +308,28 @@ export interface NodeDescription {
   readonly TLSInfo?: TlsInfo
   /** nearly full disks of the node; undefined if there are none */
   readonly DiskPressure?: readonly DiskPressure[]
-  /** missing in reports of older versions of swarmd */
+  /** the version of the node's swarmd; older versions do not report it */
   readonly SwarmdVersion?: string
   /** `tcp://host:port` on which the node accepts the certificates of users while it is a manager; the host may be a wildcard */
   readonly ApiAddress?: string
   /** Why this manager could not write its last scheduled backup; undefined if there is no problem. */
   readonly BackupProblem?: string
-  /** With autolock: the quarantined folders that still contain unencrypted keys, as text for users. */
+  /** Only with autolock: a text for users that lists the folders which were set aside earlier and still contain unencrypted keys. */
   readonly ClearKeys?: string
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
-  /** Set earlier than `EngineProblem`, also during a restart; see api/engine-outage.ts. undefined from older workers. */
+  /**
+   * What an outage of the engine means for the containers; see api/engine-outage.ts. It is set earlier than `EngineProblem`, even while the
+   * engine only restarts. Older workers never set it.
+   */
   readonly EngineOutage?: 'containers-stay' | 'containers-stop' | 'no-containers'
   /** When the node's certificate expires (RFC 3339); only set while its renewal is overdue. */
   readonly CertificateExpires?: string
-  /** undefined while the node has enough memory */
+  /** set while the node is short of memory */
   readonly MemoryShortage?: MemoryShortage
-  /** undefined if there are none */
+  /** the routes whose requests keep failing at this node's HTTP proxy; undefined if there are none */
   readonly FailingRoutes?: readonly FailingRoute[]
-  /** undefined if the node runs no HTTP proxy */
+  /** the state of the node's HTTP proxy; undefined if the node runs none */
   readonly Proxy?: ProxyReport
   /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no commands about volumes. */
   readonly VolumeProblem?: string

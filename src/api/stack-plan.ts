@@ -80,13 +80,16 @@ export interface PlannedAction {
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
-  /** for services: the release runs the job again, or retries the failed update of an unchanged service */
+  /** for services: `job` if the release runs the job again; `retry` if it retries the failed update of an unchanged service */
   readonly Again?: 'job' | 'retry'
   /** for services: the release does not change this service until the listed services are updated */
   readonly WaitsFor?: readonly string[]
   /** for services: the `pre_start` steps that the release runs first, each as its image (if it has its own) and its command */
   readonly PreStart?: readonly string[]
-  /** for removed services: `last`, or removed `Before` another service that needs what it `Frees`, such as "port 80/tcp" */
+  /**
+   * For a service that is removed: when that happens. Either `last`, or before the service that `Before` names. `Frees` then says what that
+   * service needs from the removed one, such as "port 80/tcp".
+   */
   readonly Goes?: 'last' | { readonly Before: string; readonly Frees: string }
   /** for services: values that the files do not set, and that the service therefore keeps */
   readonly Kept?: {
@@ -102,7 +105,7 @@ export interface StackPlan {
   readonly Stack: string
   /** Raft index of the store for which the plan was made; undefined if swarmctl made the plan */
   readonly StoreVersion?: number
-  /** undefined if the cluster would deploy without a release */
+  /** the release that the deployment would create or find; undefined if the cluster would deploy without a release */
   readonly Release?: {
     /** the outcome that the deployment would return */
     readonly Outcome: ReleaseAnswer['Outcome']

@@ -7,7 +7,10 @@ import { DISPATCHER_PROTOCOL_VERSION, type StreamFrame } from './dispatcher.ts'
 
 /** MessagePack's type byte for binary data with a 32-bit length */
 const BIN_32 = 0xc6
-/** The bytes of a data frame before the data's length. The placeholder 0 encodes as one byte, which is replaced by the type byte. */
+/**
+ * The constant bytes at the start of every data frame, up to the data's length. They come from encoding a frame with `data: 0`, and
+ * replacing the last byte, which is that 0, with BIN_32.
+ */
 const DATA_PREFIX = Buffer.from([
   ...encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'data', data: 0 }]).slice(0, -1),
   BIN_32,
@@ -26,7 +29,10 @@ export function encodeFrame(frame: StreamFrame): Uint8Array {
   return bytes
 }
 
-/** The data of the frame may be a view of `message`. @throws {CodedError} MALFORMED */
+/**
+ * Decodes a frame. The data of a data frame may share its memory with `message`.
+ * @throws {CodedError} MALFORMED
+ */
 export function decodeFrame(message: Uint8Array): StreamFrame {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length)
   if (isDataFrame(bytes)) return { kind: 'data', data: bytes.subarray(DATA_AT) }

@@ -18,7 +18,7 @@ export interface TemplateContext {
   readonly node: TemplateNode
   /** for tasks of global services, which have no slot, `slot` is the node's id */
   readonly task: { readonly id: string; readonly name: string; readonly slot: string }
-  /** shared by all templates that are expanded with this context; undefined: each has its own */
+  /** a limit on the total work of all templates that are expanded with this context; undefined: each template has its own limit */
   readonly budget?: TemplateBudget
 }
 
@@ -50,7 +50,7 @@ function struct(typeName: string, fields: Readonly<Record<string, Value>>): GoSt
   return new GoStruct(typeName, new Map(Object.entries(fields)))
 }
 
-/** A service can have thousands of labels and of templates, so the labels are converted once. */
+/** Caches the template data of each context. A service can have thousands of labels and templates, so labels are converted only once. */
 const DATA = new WeakMap<TemplateContext, GoStruct>()
 
 function dataOf({ service, node, task }: TemplateContext): GoStruct {

@@ -36,7 +36,7 @@ export class Tunnel extends Duplex {
   readonly #notes: CommandNote[] = []
   readonly #garbage = new BufferCollector()
   #onNote: () => void = () => {}
-  /** whether `end` has arrived; the reader may still be behind */
+  /** whether the other side's `end` frame has arrived; the reader may not have read all data yet */
   #hasAllData = false
   #isLost = false
   #creditBytes = 0
@@ -83,7 +83,10 @@ export class Tunnel extends Duplex {
     this.#try({ kind: 'note', note })
   }
 
-  /** Only one call may be pending at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
+  /**
+   * Waits for the next note from the other side. Only one call may be pending at a time.
+   * @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel
+   */
   async nextNote(): Promise<CommandNote> {
     while (this.#notes.length === 0) {
       if (this.destroyed || this.#isLost) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')

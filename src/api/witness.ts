@@ -11,7 +11,7 @@ export interface WatchedContainer {
   readonly taskId: string
   readonly containerId: string
   readonly pid: number
-  /** whether it can write to a mount, so that its successor must not start before it has ended */
+  /** whether the container can write to a mount; if so, its successor must not start before this container has ended */
   readonly writes: boolean
 }
 
@@ -22,7 +22,9 @@ export interface WitnessOrder {
   readonly containers: readonly WatchedContainer[]
 }
 
-/** Repeated like a heartbeat; the leader answers each with `heartbeat-ack`. */
+/**
+ * What swarmd-net reports to the leader while swarmd is stopped. It repeats the report like a heartbeat, and gets `heartbeat-ack` for each.
+ */
 export type WitnessReport =
   | {
       readonly state: 'running'
@@ -31,5 +33,5 @@ export type WitnessReport =
       /** The leader considers the machine gone if the witness is silent for this long. */
       readonly silenceMs: number
     }
-  /** The containers have ended or are about to. */
+  /** The machine is shutting down: its containers have ended or are about to end. */
   | { readonly state: 'shut-down'; readonly stoppingTaskIds: readonly string[] }

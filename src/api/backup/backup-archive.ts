@@ -48,7 +48,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     const hash = createHash('sha256')
     const chunks: Buffer[] = []
     const ofKind = objects.filter((object) => object.kind === kind)
-    // Older versions refuse a file that they do not know, even an empty one.
+    // An empty file for a newer kind of object is left out, because older versions refuse any file that they do not know.
     if (format > 1 && ofKind.length === 0) continue
     for (let at = 0; at < ofKind.length; at += OBJECTS_PER_SLICE) {
       const lines = ofKind.slice(at, at + OBJECTS_PER_SLICE).map((object) => `${JSON.stringify(object)}\n`)

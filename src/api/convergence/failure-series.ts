@@ -11,10 +11,10 @@ export interface FailureSeries<T extends SlotTask> {
   readonly timesWithSpec: number
   /** the last failed task; undefined if the history of tasks no longer has it */
   readonly last: T | undefined
-  /** RFC 3339: the first failure that the history still shows */
+  /** when the first of the failures happened that the task history still shows (RFC 3339) */
   readonly since: string
   readonly longestLifeMs: number
-  /** `rejected`: no container has run. `exit-0`: each has exited with 0. `error`: anything else. */
+  /** How the tasks failed. `rejected`: no container has run. `exit-0`: each container has exited with 0. `error`: anything else. */
   readonly how: 'rejected' | 'exit-0' | 'error'
 }
 
@@ -22,13 +22,13 @@ export interface FailureSeries<T extends SlotTask> {
 export const FAILURES_IN_A_LOOP = 3
 /** A task that fails after running longer than this begins a new series. */
 export const SHORT_LIFE_MS = 10 * 60_000
-/** A task that has run for this long has recovered from quick failures. */
+/** After a series of quick failures, a slot counts as recovered once its task has run for this long. */
 export const RECOVERY_MS = 60_000
 const DEFAULT_DELAY_NS = 5e9
 
 /**
- * undefined if the slot has not failed since its last good task.
- * @param tasks of one slot, the oldest first; the last is the current one
+ * Returns the slot's current series of consecutive failures; undefined if the slot has not failed since its last good task.
+ * @param tasks the tasks of one slot, the oldest first; the last one is the current task
  */
 export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: number): FailureSeries<T> | undefined {
   let series = forgottenSeries(tasks[0]!)
@@ -37,7 +37,8 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
     if (!next && !hasExited(task)) break
     // The successor's creation time is used as the task's end time.
     const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))
-    // Rejections during the first pass over the nodes count as one failure. Later rejections all count, so the count never falls.
+    // A task that was rejected and at once retried on another node does not start a series, so one round over the nodes counts as one
+    // failure. Once a series exists, every rejection counts, so that the count never falls.
     if (task.isRetriedElsewhere && !series) continue
     if (isFailure(task, next, lifeMs)) series = extended(series, task, next, lifeMs)
     else if (series && hasEndedSeries(series, task, lifeMs)) series = undefined
@@ -102,7 +103,8 @@ function extended<T extends SlotTask>(
   const how = state === 'rejected' ? 'rejected' : state === 'complete' ? 'exit-0' : 'error'
   const isRemedy = series?.last !== undefined && (series.how === 'rejected' || !specsEqual(series.last.spec, task.spec))
   const hasLasted = lifeMs > (isRemedy ? Math.max(RECOVERY_MS, 2 * series.longestLifeMs) : SHORT_LIFE_MS)
-  // A long-lived task that still has a failure count spent that time starting, so the series continues.
+  // A long-lived task normally starts a new series. But if its failure count was never reset, it spent that time starting up, and the old
+  // series continues.
   const before = hasLasted && !task.failures ? undefined : series
   const hasSameSpec = before && (!before.last || specsEqual(before.last.spec, task.spec))
   return {
@@ -115,7 +117,7 @@ function extended<T extends SlotTask>(
   }
 }
 
-/** @param task a task that has ended without a failure */
+/** Whether `task`, which has ended without a failure, ends the series: it has completed, or it has served for long enough. */
 function hasEndedSeries(series: FailureSeries<SlotTask>, task: SlotTask, lifeMs: number): boolean {
   if (task.status.state === 'complete' && !isEndedByNode(task)) return true
   return !task.failures && !wasDown(task) && lifeMs > recoveryMs(series, task)

@@ -12,7 +12,7 @@ export interface UpdateWait {
   readonly reason: string
 }
 
-/** @param status the status of a pending task that has an error */
+/** What a pending task waits for, according to the scheduler. The caller must check that the task is pending and has an error. */
 export function schedulerWait({ wait, error }: Pick<TaskStatus, 'wait' | 'error'>): TaskWait {
   if (wait) return wait
   if (error.startsWith('waiting for service ')) return { For: 'services', Services: servicesIn(error) }
@@ -28,7 +28,10 @@ export function updateWait({ UpdateStatus, UpdateWaitsFor }: ServiceJson): Updat
   return reason === undefined ? undefined : { waitsFor: 'node', reason }
 }
 
-/** Whether the task replaces one whose node is down, drained or removed. A node that returns reports such a task as failed. */
+/**
+ * Whether the task with this origin replaces a task whose node is down, drained or removed. If that node returns, it reports the old task
+ * as failed, although the service was not at fault.
+ */
 export function followsLostNode(origin: TaskOrigin | undefined): boolean {
   if (origin?.kind === 'node' || origin?.isAfterLostNode) return true
   return origin?.kind === 'restart' && origin.detail?.startsWith('node ') === true

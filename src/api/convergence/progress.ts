@@ -59,7 +59,7 @@ export interface Step {
   readonly lines: readonly ProgressLine[]
   /** The condition of each slot that has a task. In a global service, each node counts as a slot. */
   readonly slots: readonly Slot[]
-  /** Every slot runs or has completed. */
+  /** Whether the task of every slot runs or has completed. */
   readonly converged: boolean
 }
 
@@ -67,7 +67,7 @@ export interface ProgressTracker {
   next(reading: Reading): Step
 }
 
-/** undefined if the service has an unknown mode. */
+/** Creates the tracker for the service's mode; undefined if the mode is unknown. */
 export function progressTracker(service: ServiceJson): ProgressTracker | undefined {
   const mode = service.Spec.Mode ?? {}
   if (mode.Replicated?.Replicas !== undefined) return new ReplicatedProgress()
@@ -94,8 +94,8 @@ function shortError(line: string): string {
 }
 
 /**
- * The line of one task. undefined: the task has ended without an error, so the line stays unchanged until the next task
- * replaces it.
+ * Returns the progress line of one task. Returns undefined if the task has ended without an error: the displayed line then stays as it is
+ * until the slot has a new task.
  */
 function taskLine(id: string, task: TaskJson): ProgressLine | undefined {
   const error = errorOf(task)

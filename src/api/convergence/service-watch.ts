@@ -37,7 +37,10 @@ const PLACEMENT_TIMEOUT_MS = 30_000
 const DEFAULT_GRACE_NS = 10e9
 /** A new global service gets its first task within this time. If it has no task then, no node fits. */
 const FIRST_TASKS_MS = 2_000
-/** The shortest remaining wait that is reported, because a client cannot predict exactly when the managers end a crash loop. */
+/**
+ * The least remaining time that is reported while a task must still stay up after earlier failures. There is a minimum because a client
+ * cannot predict exactly when the managers consider a crash loop to be over.
+ */
 const LEAST_TRIAL_MS = 250
 
 export interface Reading {
@@ -49,7 +52,7 @@ export interface Reading {
   readonly nodes: readonly NodeJson[]
   /** The caller's wall time. If it is absent or earlier than the newest timestamp in the tasks, that timestamp is used. */
   readonly wallMs?: number
-  /** By name: whether the command still waits for another service of the same stack. */
+  /** For each service of the same stack, by name: whether the command still waits for that service. */
   readonly isAwaited?: ReadonlyMap<string, boolean>
 }
 
@@ -83,9 +86,12 @@ export interface WatchOptions {
   readonly rollbackWanted?: boolean
   /** The caller has its own timeout, so this class does not limit the wait. */
   readonly hasDeadline?: boolean
-  /** The caller waits for each migration to end, so a migration that is no longer awaited will never complete. */
+  /**
+   * Whether the caller itself waits for services that must run to completion, such as migrations. If so, and `isAwaited` is false for such
+   * a service, that service will never complete, and tasks that depend on it are stuck.
+   */
   readonly awaitsCompletions?: boolean
-  /** The caller checks only once, so a task that runs after one or two failures counts without having to stay up for a while. */
+  /** The caller checks the service only once. A task that runs after one or two failures then counts as stable at once. */
   readonly isGlance?: boolean
 }
 
@@ -111,7 +117,7 @@ export class ServiceWatch {
   #trouble = ''
   #problem = ''
   #hint: string | undefined
-  /** Tasks that were seen running in a crash loop. */
+  /** Ids of the tasks that were seen running while their slot was in a crash loop. */
   readonly #onTrial = new Set<string>()
   /** The managers' wall time minus the caller's time. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
@@ -238,7 +244,8 @@ export class ServiceWatch {
       }
       if (!isLooping(service.Spec, slot)) continue
       const { last, timesWithSpec: times } = slot.series
-      // With a short restart delay, each reading may find a task running, so a task that was seen running and then failed counts too.
+      // The slot has failed again if no task serves, or if a task that an earlier reading saw running has since failed. The second test is
+      // needed because, with a short restart delay, every reading may find some task running.
       const hasFailed = this.#onTrial.delete(last?.id ?? '') || !slot.serving
       if (slot.serving) this.#onTrial.add(slot.serving.id)
       const isOld = last ? this.#before.has(last.id) : this.#first.has(slot.task.id)
@@ -363,7 +370,7 @@ function notReadyText(error: string): string {
 }
 
 function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus, JobStatus }: ServiceJson): boolean {
-  // A job has no updates, and its tasks say to which run they belong.
+  // A job never waits for an update: each change starts a new run, and its tasks carry the number of their run.
   if (JobStatus) return false
   return !UpdateStatus?.State && !!PreviousSpec && !isDeepStrictEqual(Spec.TaskTemplate, PreviousSpec.TaskTemplate)
 }

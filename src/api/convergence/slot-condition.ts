@@ -13,7 +13,7 @@ export type SlotCondition<T extends SlotTask> = SlotFacts<T> &
   (
     | {
         readonly kind: 'serving'
-        /** Wall time at which the task has run long enough to count as stable after its predecessors' failures; 0 without any. */
+        /** Wall time at which the task has run long enough to count as stable after its predecessors' failures; 0 if it need not wait. */
         readonly provenAtMs: number
       }
     | { readonly kind: 'starting' }
@@ -52,7 +52,7 @@ const MISDATED_MS = 600_000
 const START_PERIOD_HINT =
   'Its health check gives up before it has ever passed. If the program only starts slowly, raise start_period (--health-start-period).'
 
-/** @param tasks of one slot, in any order; at least one */
+/** Derives the condition of one slot from its tasks, which may be in any order. `tasks` must not be empty. */
 export function slotCondition<T extends SlotTask>(
   tasks: readonly T[],
   observation: SlotObservation<T>,
@@ -72,7 +72,7 @@ export function slotCondition<T extends SlotTask>(
     return { ...facts, kind: 'serving', provenAtMs: 0 }
 
   const all = observation.history ? [...observation.history, ...sorted].sort(oldestFirst) : sorted
-  // Failed successors do not count against the slot while the older task is still serving.
+  // If `task` is serving, newer tasks of the slot that have failed do not count as failures of the slot.
   const others = serving === task ? all.slice(0, all.indexOf(task)) : all.filter((one) => one !== task)
   const series = failureSeries([...others, task], observation.nowMs)
   if (series && series.times >= FAILURES_IN_A_LOOP) {
@@ -109,7 +109,10 @@ function recoveryTimeMs(series: FailureSeries<SlotTask>, task: SlotTask, nowMs: 
   return isCounted ? Math.max(atMs, nowMs + 1) : atMs
 }
 
-/** When the task counts as stable; 0: at once. Failures of long-lived tasks, and a few failures of another spec, are ignored. */
+/**
+ * The wall time from which the task counts as stable after earlier failures; 0 if it does so at once. It need not wait if the failed tasks
+ * were rejected or long-lived, or if they had another spec and were too few for a crash loop.
+ */
 function proofTimeMs(series: FailureSeries<SlotTask> | undefined, task: SlotTask): number {
   if (!series || series.how === 'rejected' || series.longestLifeMs >= RECOVERY_MS) return 0
   // The failed tasks were deleted (--task-history-limit), so their lifetimes are unknown.

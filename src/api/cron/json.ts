@@ -5,29 +5,29 @@ import type { RunOutcome } from './records.ts'
 export interface JobJson {
   readonly ID: string
   readonly Name: string
-  /** the following three are absent without a schedule */
+  /** `Schedule`, `TimeZone` and `Next` are absent if the job has no schedule */
   readonly Schedule?: string | undefined
   readonly TimeZone?: string | undefined
-  /** absent while the job is paused */
+  /** when the next run is due; absent while the job is paused */
   readonly Next?: string | undefined
   readonly PausedBy?: string | undefined
-  /** Newest first. A list of jobs has only the last run that was started. */
+  /** The job's runs, newest first. In a list of jobs, only the most recently started run is included. */
   readonly Runs: readonly RunJson[]
 }
 
 export interface RunJson {
   readonly Number: number
-  /** `schedule`, `deployment` or a user */
+  /** who started the run: `schedule`, `deployment` or the name of a user */
   readonly By: string
   readonly Due?: string | undefined
-  /** how many due times the entry covers, if more than one */
+  /** how many scheduled times this entry stands for; absent if it is only one */
   readonly Times?: number | undefined
   readonly Started?: string | undefined
   readonly Ended?: string | undefined
   readonly State: RunOutcome | 'running'
   readonly ExitCode?: number | undefined
   readonly Reason?: string | undefined
-  /** the `jobIteration` of its tasks, by which nodes find their kept logs; absent if the run was not started */
+  /** The `jobIteration` of the run's tasks, by which nodes find the logs that they keep of the run; absent if the run was not started. */
   readonly Iteration?: number | undefined
   /** the tasks that are still stored and have had a container, oldest first; absent in a list of jobs */
   readonly Logs?: readonly RunLogJson[] | undefined
@@ -35,7 +35,7 @@ export interface RunJson {
 
 export interface RunLogJson {
   readonly TaskID: string
-  /** the slot or node; empty if the job has one task at a time */
+  /** the task's slot number, or its node's host name in a global job; empty if the job has one task at a time */
   readonly Place: string
   readonly TTY: boolean
 }

@@ -11,11 +11,11 @@ export interface RunTemplate {
 }
 
 export interface ScheduleState {
-  /** the expression and zone to which `settledMs` refers; empty until the leader has seen the schedule */
+  /** the cron expression and time zone for which `settledMs` was computed; empty until the leader has seen the schedule */
   readonly key: string
   /** Every due time up to this time has been handled: it has run, is waiting, or is recorded as missed or skipped. */
   readonly settledMs: number
-  /** a due time whose run starts when the previous run has ended */
+  /** the scheduled time of a run that is waiting for the previous run to end */
   readonly waitingMs?: number | undefined
   readonly pausedBy?: string | undefined
   /** The state comes from a backup or `--force-new-cluster`, so the lost managers may have started runs after `settledMs`. */
@@ -27,21 +27,21 @@ export interface ScheduleState {
 export const RUN_OUTCOMES = ['succeeded', 'failed', 'timed out', 'stopped', 'missed', 'skipped'] as const
 export type RunOutcome = (typeof RUN_OUTCOMES)[number]
 
-/** A run, or due times for which no run started. Times are the leader's wall time. */
+/** An entry in a job's history: one run, or scheduled times at which no run started. Times are the leader's wall time. */
 export interface JobRun {
   readonly number: number
-  /** the `jobIteration` of its tasks; undefined: nothing was started */
+  /** the `jobIteration` of the run's tasks; undefined if no run was started */
   readonly iteration?: number | undefined
-  /** undefined: a user or a deployment started it */
+  /** the time at which the run was scheduled; undefined if a user or a deployment started the run */
   readonly dueMs?: number | undefined
-  /** how many consecutive due times the entry covers, if more than one; `dueMs` is the last */
+  /** how many consecutive scheduled times this entry stands for, if more than one; `dueMs` is the last of them */
   readonly times?: number | undefined
   readonly user?: string | undefined
   /** id of the user's request, which may be repeated after an election */
   readonly requestId?: string | undefined
   readonly startedMs?: number | undefined
   readonly endedMs?: number | undefined
-  /** undefined while it runs */
+  /** how the run has ended; undefined while it is still running */
   readonly outcome?: RunOutcome | undefined
   readonly exitCode?: number | undefined
   readonly reason?: string | undefined
@@ -50,7 +50,7 @@ export interface JobRun {
 export interface JobRuns {
   /** oldest first */
   readonly history: readonly JobRun[]
-  /** also counts the runs that were dropped from `history` */
+  /** the number of runs with each outcome, including the runs that were dropped from `history` */
   readonly totals: Readonly<Partial<Record<RunOutcome, number>>>
   readonly succeededMs?: number | undefined
 }

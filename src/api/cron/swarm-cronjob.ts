@@ -8,11 +8,14 @@ export interface Cronjob {
   readonly schedule: string
   readonly skipsRunning: boolean
   readonly replicas: number
-  /** False for a server that swarm-cronjob restarts regularly. As a job, it would be down between the runs. */
+  /**
+   * Whether the service's tasks are meant to exit. It is false for a server that swarm-cronjob only restarts regularly: converted to a job,
+   * that server would be down between the runs.
+   */
   readonly ends: boolean
 }
 
-/** undefined if swarm-cronjob would ignore the service */
+/** Reads the service's swarm-cronjob labels; undefined if swarm-cronjob would ignore the service. */
 export function cronjobOf({ Labels = {}, Mode = {}, TaskTemplate }: ServiceSpec): Cronjob | undefined {
   const schedule = Labels[CRONJOB_SCHEDULE_LABEL]
   if (schedule === undefined || !isTrue(Labels['swarm.cronjob.enable'])) return undefined

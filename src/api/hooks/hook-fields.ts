@@ -68,7 +68,7 @@ export class HookFields {
     return path
   }
 
-  /** NAME=VALUE */
+  /** The step's environment variables, each as NAME=VALUE. */
   environment(): readonly string[] {
     const variables = this.#object.environment ?? {}
     if (!isRecord(variables) || !Object.entries(variables).every(isVariable))

@@ -15,14 +15,14 @@ const LONGEST_STEP_TIMEOUT = '24h'
 export interface PreStartStep {
   /** the step's place in the label, from 1 */
   readonly number: number
-  /** undefined: the command of the image */
+  /** the step's command; undefined: the default command of the image */
   readonly command: readonly string[] | undefined
-  /** undefined: the service's image */
+  /** the step's own image; undefined: the service's image */
   readonly image: string | undefined
   readonly user: string | undefined
   readonly isPrivileged: boolean
   readonly workingDir: string | undefined
-  /** NAME=VALUE; they override the service's variables */
+  /** the step's variables, each as NAME=VALUE; they override the service's variables */
   readonly environment: readonly string[]
   /** true: the worker runs the step in each new task. false: the leader runs it once per release. */
   readonly isPerReplica: boolean

@@ -10,13 +10,13 @@ export interface StepJob {
   /** the name of the service that the step belongs to */
   readonly service: string
   readonly releaseId: string
-  /** as in `PreStartStep` */
+  /** the step's position among the service's `pre_start` steps, from 1 */
   readonly number: number
   readonly timeoutMs: number
   readonly standsFor: StandsFor
   /** The job's only task has been created. The job gets no second task, even if the first is deleted from the store. */
   readonly hasTask?: true
-  /** Set if the step timed out. `obstacle`: why its task had no node at that time; empty if it had a node. */
+  /** Set if the step timed out. `obstacle` says why the step's task had no node at that time, and is empty if the task had one. */
   readonly late?: { readonly obstacle: string }
 }
 
@@ -25,7 +25,7 @@ export interface StandsFor {
   /** the service's id, or the job's id while the service does not exist yet */
   readonly serviceId: string
   readonly serviceName: string
-  /** without the labels that are settings */
+  /** the service's labels, except those that are swarmctl settings */
   readonly serviceLabels: Labels
   /** 0 unless the service is replicated */
   readonly slot: number
@@ -42,7 +42,10 @@ export function isStepJobName(name: string): boolean {
   return NAME_SUFFIX.test(name)
 }
 
-/** Gives a step's task the service name and slot of the replica whose volumes it uses. It keeps its job's labels, which are newer. */
+/**
+ * Returns the task of a `pre_start` step with the service name and slot of the replica whose volumes it uses. Any other task is returned
+ * unchanged. The labels stay those of the step's job, because they are newer.
+ */
 export function inItsSlot<T extends { readonly standsFor?: StandsFor }>(task: T): T {
   const { standsFor } = task
   return standsFor ? { ...task, serviceName: standsFor.serviceName, slot: standsFor.slot } : task

@@ -23,7 +23,8 @@ export type GivenOptions = {
 }
 
 /**
- * Headers and CORS come before authentication: a refusal needs the headers too, and a CORS preflight carries no password.
+ * Builds the route steps for access control and headers. The steps for headers and CORS come before authentication, because a response that
+ * refuses the client needs those headers too, and because a CORS preflight request carries no password.
  * @throws {ValueError}
  */
 export function accessSteps(given: GivenOptions, scheme: Route['scheme']): readonly RouteStep[] {
@@ -66,7 +67,7 @@ export function accessSteps(given: GivenOptions, scheme: Route['scheme']): reado
   return steps
 }
 
-/** Plain HTTP must not carry this header (RFC 6797 §7.2). */
+/** Removes the HSTS header from the steps, because responses over plain HTTP must not carry it (RFC 6797 §7.2). */
 export function withoutHsts(steps: readonly RouteStep[]): readonly RouteStep[] {
   return steps.map((step) =>
     step.kind === 'headers' ? { ...step, response: step.response.filter(({ name }) => name !== HSTS_HEADER) } : step,

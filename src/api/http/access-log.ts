@@ -31,13 +31,13 @@ export type AccessLogLine = (AccessEntry & { readonly Node: string }) | { readon
 export type StatusRange = readonly [least: number, most: number]
 
 export interface AccessQuery {
-  /** in the form that routes use; empty: all */
+  /** only requests for this host, spelled as routes spell it; empty: all hosts */
   readonly host: string
-  /** empty: all */
+  /** only requests to this service; empty: all services */
   readonly service: string
-  /** empty: all */
+  /** only responses with a status in one of these ranges; empty: all statuses */
   readonly statuses: readonly StatusRange[]
-  /** wall time */
+  /** only requests from this wall time on */
   readonly sinceMs: number
   /** number of past requests to return; undefined: all */
   readonly tail: number | undefined
@@ -50,7 +50,10 @@ export const CLIENT_LEFT = 499
 /** The largest `tail`. The worker and the leader each hold this many entries in memory. */
 export const MAX_TAIL = 10_000
 
-/** Parses `404`, `5xx` and `400-403`, separated by commas. @throws {ValueError} */
+/**
+ * Parses a comma-separated list of HTTP statuses and ranges, such as `404,5xx,400-403`.
+ * @throws {ValueError}
+ */
 export function statusRangesOf(text: string): readonly StatusRange[] {
   return itemsOf(text).map((item) => {
     const [, first, last = first] = /^([1-5](?:\d\d|\dx|xx))(?:-([1-5]\d\d))?$/.exec(item.toLowerCase()) ?? []

@@ -7,7 +7,7 @@ import type { SwarmSpec } from '../spec.ts'
 
 export interface AcmeChoice {
   readonly directory: string
-  /** name of the secret with the external account */
+  /** name of the secret with the credentials for External Account Binding (EAB), which some ACME servers require */
   readonly eab: string | undefined
 }
 
@@ -21,7 +21,10 @@ export function clusterDirectory(spec: SwarmSpec | undefined): string | undefine
   return directoryOf(settingValue(PROXY.acme, spec?.Labels))
 }
 
-/** The cluster's external account (EAB) is valid only at the cluster's ACME server, so it is never sent to another server. */
+/**
+ * The settings for ordering a certificate from the ACME server at `directory`. The cluster's external account (EAB) is used only if that is
+ * the cluster's own ACME server, because the account is valid nowhere else.
+ */
 export function acmeSettings(spec: SwarmSpec | undefined, directory: string, eab?: string): AcmeSettings {
   const labels = spec?.Labels ?? {}
   // Keep the order of these fields: stored failures contain a digest of them.

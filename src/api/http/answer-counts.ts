@@ -4,7 +4,10 @@ export interface AnswerQuery {
   readonly service: string
   /** wall time; earlier requests do not count */
   readonly sinceMs: number
-  /** wall time; earlier requests count as `EARLIER`, because their tasks may be gone and their addresses given to others */
+  /**
+   * The wall time at which the release began. Requests before it are counted under the key `EARLIER` instead of their task's address,
+   * because that task may be gone and its address given to another task.
+   */
   readonly beganMs: number
 }
 
@@ -14,7 +17,7 @@ export interface Answers {
   readonly errors: number
 }
 
-/** The requests since the last line, by `addressKey` of their task, or `EARLIER`. */
+/** Counts of the requests since the previous line of the stream. The key is the `addressKey` of the task that answered, or `EARLIER`. */
 export type AnswerCounts = Readonly<Record<string, Answers>>
 
 export const EARLIER = 'earlier'
@@ -24,7 +27,10 @@ export function sumOf(a: Answers, b: Answers): Answers {
   return { requests: a.requests + b.requests, errors: a.errors + b.errors }
 }
 
-/** The last three bytes, which a task's ingress address and its `backendAddress` share. A port or prefix length is ignored. */
+/**
+ * Identifies a task by the last three bytes of an IPv4 address. They are the same in the task's ingress address and in its
+ * `backendAddress`. A port or prefix length is ignored.
+ */
 export function addressKey(address: string): string | undefined {
   return /^\d{1,3}\.(\d{1,3}\.\d{1,3}\.\d{1,3})\b/.exec(address)?.[1]
 }

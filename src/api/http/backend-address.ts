@@ -8,9 +8,9 @@ export type HttpRole = 'proxy' | 'backend'
 export const BACKEND_SUFFIX = '.backends.swarmctl'
 
 /**
- * The virtual address of a task, for its address on the ingress network, which is at most a /8. The proxy cannot use
- * the real address, because the gateway bridge carries no packets between two containers.
- * @param backendSubnet a /8
+ * Returns the virtual address at which the proxy reaches a task: the task's ingress address with the first byte of `backendSubnet`, a /8.
+ * The result is unique, because the ingress network is at most a /8 too. The proxy cannot use the real address, because the gateway bridge
+ * carries no packets between two containers.
  */
 export function backendAddress(backendSubnet: string, ingressAddress: string): string {
   return ingressAddress.replace(/^\d+/, backendSubnet.split('.', 1).join())

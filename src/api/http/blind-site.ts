@@ -3,7 +3,10 @@
 import { UNAVAILABLE } from '../routes/route.ts'
 import type { Site } from './site.ts'
 
-/** A route with an IP allow list answers 503, because the list might allow the upstream proxy, and so every client. */
+/**
+ * Makes each route with an IP allow list answer 503. The proxy sees only the upstream proxy's address, so a list that allows this address
+ * would let every client in.
+ */
 export function blindSite(site: Site): Site {
   const routes = site.routes.map((route) =>
     route.steps.some(({ kind }) => kind === 'allow') ? { ...route, steps: [UNAVAILABLE] } : route,

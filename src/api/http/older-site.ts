@@ -5,7 +5,8 @@ import { isGuard, type Step, UNAVAILABLE } from '../routes/route.ts'
 import type { Backend, Site, SiteRoute } from './site.ts'
 
 export function olderSite(site: Site): Site {
-  // Routes with conditions are dropped, so their requests would match a broader route and bypass their access checks.
+  // An older proxy cannot evaluate conditions, so routes with conditions are dropped, and their requests match a broader route. If a
+  // dropped route restricts access, the other routes of its service answer 503, so that clients cannot bypass the restriction.
   const exposed = site.routes.filter(
     ({ when, steps }) => when && steps.some((step) => isGuard(step) || step.kind === 'unavailable'),
   )

@@ -32,7 +32,7 @@ export function hasFront({ trustedProxies, proxyProtocolFrom }: ProxySettings): 
 
 export interface HttpSettings {
   readonly isOn: boolean
-  /** undefined unless the user has chosen an image */
+  /** the container image of the proxy; undefined unless the user has chosen one */
   readonly image: string | undefined
   readonly constraints: readonly string[]
   readonly readsTraefik: boolean

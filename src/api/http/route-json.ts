@@ -9,7 +9,7 @@ export interface RouteJson {
   readonly Options: readonly string[]
   /** number of tasks that take requests */
   readonly Tasks: number
-  /** undefined for plain HTTP */
+  /** the host's certificate; undefined for a plain HTTP route */
   readonly Certificate?: CertificateJson
   /** only while the route keeps answering with 5xx */
   readonly Errors?: RouteErrorsJson
@@ -29,7 +29,7 @@ export interface CertificateJson {
   /** `cluster`, `secret NAME`, or the URL of an ACME directory */
   readonly Issuer: string
   readonly Expires: string
-  /** undefined for a certificate from a secret */
+  /** when the certificate will be renewed; undefined for a certificate from a secret */
   readonly Renews?: string
   /** true while the host waits for a new certificate */
   readonly Due?: boolean

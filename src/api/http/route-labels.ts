@@ -25,7 +25,10 @@ export const STICKY_COOKIE = 'swarmctl_task'
 const MAIN_OPTIONS: readonly string[] = ['basic-auth', 'forward-auth', 'cors']
 const SIDES = ['request', 'response'] as const
 
-/** If any label is invalid, the service gets no routes at all, because that label may be the one that restricts access. */
+/**
+ * Reads a service's routes from its labels. If any route label is invalid, the service gets no routes at all, because the invalid label may
+ * be the one that restricts access.
+ */
 export function labelRoutes(labels: Labels = {}): ServiceRoutes {
   return orElse(
     () => {
@@ -37,7 +40,10 @@ export function labelRoutes(labels: Labels = {}): ServiceRoutes {
   )
 }
 
-/** The options for tasks that speak HTTPS, which also apply beside Traefik's labels. @throws {ValueError} */
+/**
+ * Reads swarmctl's options for connecting to tasks over HTTPS. They also apply to routes that Traefik's labels define.
+ * @throws {ValueError}
+ */
 export function tlsOptions(labels: Labels = {}): RouteOptions {
   return tlsOf(optionsOf(labels))
 }
@@ -120,7 +126,8 @@ function routeOf(address: Address, given: GivenOptions): Route {
     acme: given.acme,
     acmeEab: given['acme.eab'],
   }
-  // Traefik ranks a router by the length of its rule. Using the same priority lets our labels and Traefik's share a host.
+  // Traefik's default priority is the length of a router's rule. This route gets the length of the equivalent rule, so that routes from our
+  // labels and from Traefik's labels are ranked alike when they share a host.
   const priority = `Host('${host}')${path && ` && PathPrefix('${path}')`}`.length
   return { ...address, match: 'folder', priority, steps, options }
 }

@@ -3,7 +3,7 @@
 import type { Route, RouteOptions, Step, Trust } from '../routes/route.ts'
 import type { ProxySettings } from './proxy-settings.ts'
 
-/** The worker's folder in the proxy's container, with the first configuration and the admin socket. */
+/** The path in the proxy's container of a folder that the worker provides. It holds Caddy's initial configuration and admin socket. */
 export const PROXY_FOLDER = '/run/swarmctl'
 export const PROXY_START_FILE = 'start.json'
 
@@ -18,7 +18,7 @@ export interface Backend
   /** the service's name, for the access log; undefined from older leaders */
   readonly service?: string
   readonly port: number
-  /** undefined: the tasks speak plain HTTP */
+  /** how the proxy verifies the tasks' certificates; undefined if the tasks speak plain HTTP */
   readonly tls?: Trust | undefined
   /** false: the proxy does not compress responses */
   readonly compress?: boolean | undefined
@@ -27,7 +27,10 @@ export interface Backend
 export interface SiteRoute extends Pick<Route, 'scheme' | 'path' | 'match' | 'when'> {
   /** the route's name in the access log; undefined from older leaders */
   readonly url?: string
-  /** true: a later route has different access checks, so this route matches a request only if Traefik's matching rules do too */
+  /**
+   * true: a later route has different access checks. This route then takes a request only if it also matches under Traefik's rules, in
+   * which paths are case-sensitive; see worker/proxy/caddy-conditions.ts.
+   */
   readonly isStrict?: boolean | undefined
   readonly steps: readonly Step[]
   readonly backend: Backend
@@ -52,6 +55,6 @@ export interface SitesMessage {
   readonly removed: readonly string[]
   /** thumbprint of the ACME account's key, with which the proxy answers challenges; empty without ACME */
   readonly thumbprint: string
-  /** undefined from older leaders */
+  /** the cluster's settings for the proxy; undefined from older leaders */
   readonly settings?: ProxySettings
 }

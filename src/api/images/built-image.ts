@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 
 export const RESERVED_DOMAIN = 'swarmctl.invalid'
 const BUILT = /^(swarmctl\.invalid\/[a-z0-9_.-]+\/[a-z0-9_.-]+):([0-9a-z]{25}(?:-[0-9a-z]{25})*)$/
-/** Excludes `__`, which marks the names that `pathPart` has rewritten. */
+/** Matches a name that can be a part of an image name unchanged. `__` is excluded, because it marks names that `pathPart` has rewritten. */
 const PLAIN_PART = /^[a-z0-9]+(?:(?:[._]|-+)[a-z0-9]+)*$/
 const MAX_PART_CHARACTERS = 80
 
@@ -15,7 +15,7 @@ export interface BuiltImage {
   readonly fingerprints: readonly string[]
 }
 
-/** undefined for the name of any other image */
+/** Splits the name of a built image into its repository and fingerprints; undefined for the name of any other image. */
 export function parseBuiltImage(image: string): BuiltImage | undefined {
   const [, repository, tag] = BUILT.exec(image) ?? []
   return repository && tag ? { repository, fingerprints: tag.split('-') } : undefined

@@ -1,7 +1,9 @@
 // The leader's commands that copy an image from one node to another over a link (api/links/commands.ts). Neither node gets access to the
 // other's engine.
 
-/** An ArchivePlan, as JSON. The receiver applies the plan too, because it does not trust the sender. */
+/**
+ * An ArchivePlan as JSON: which files of an image's archive are sent. The receiver applies the plan too, as it does not trust the sender.
+ */
 export interface PlanJson {
   readonly paths: readonly string[]
   readonly isBare: boolean

@@ -7,9 +7,10 @@ import { RESERVED_DOMAIN } from './built-image.ts'
 const MAX_NAME_CHARACTERS = 40
 
 /**
- * The copy cannot have the image's own name: the classic image store records a digest only for pulled images, and a tag would let one node
- * replace the image of other services and of `docker run`. The name has only one part after the domain, so it belongs to no stack and no
- * deployer may use it. Engines store these names, so the format must not change.
+ * Returns the name under which a node stores an image that it got from another node. The original name cannot be used: the classic image
+ * store records a digest only for pulled images, and with a tag, the sending node could replace the image of other services and of
+ * `docker run`. The new name has only one part after the domain, so it belongs to no stack, and no deployer may use it. Engines store these
+ * names, so the format must not change.
  */
 export function copyName(serviceId: string, image: string): string {
   const last = repositoryOfImage(image).split('/').at(-1) ?? ''

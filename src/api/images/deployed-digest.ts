@@ -1,4 +1,5 @@
-// Keeps a service on its deployed digest if the registry is down. The bare tag would replace all tasks with an image that no node can pull.
+// Keeps a service on its deployed digest if the registry is down. With only the tag in the new spec, an update would replace all tasks, and
+// no node could pull the image for the new ones.
 
 import { pullPolicy } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
@@ -29,12 +30,12 @@ export function withDeployedDigest(spec: ServiceSpec, deployed: ServiceSpec | un
   }
 }
 
-/** An image that was built or loaded on the manager is in no registry, so its tag refers to that local image. */
+/** Whether the image is in no registry, because it was built or loaded on the manager. Its tag then refers to that local image. */
 export function isOnlyLocal({ RepoDigests }: ImageDigests): boolean {
   return !RepoDigests?.length
 }
 
-/** @param kept the result of `withDeployedDigest` */
+/** The warning that a service keeps its deployed digest. `kept` is the spec that `withDeployedDigest` has returned. */
 export function keptDigestWarning(kept: ServiceSpec, cause: string): string {
   const [tag, digest] = (kept.TaskTemplate?.ContainerSpec?.Image ?? '').split('@')
   return `image ${tag} could not be accessed on a registry, so it keeps the deployed digest\n${digest}. If the tag has a newer image, deploy again later.\nCause: ${cause}\n`

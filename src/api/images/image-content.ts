@@ -9,7 +9,7 @@ type Fields = Readonly<Record<string, unknown>>
 /** An image for one platform. */
 export interface ImageContent {
   readonly os: string
-  /** Go's name for it; 32-bit Arm includes the version: `arm/v7` */
+  /** the CPU architecture as Go names it; for 32-bit Arm it includes the version: `arm/v7` */
   readonly architecture: string
   /** DiffIDs, lowest layer first */
   readonly layers: readonly string[]

@@ -31,8 +31,8 @@ export interface OfferAnswer {
 }
 
 /**
- * `POST /swarmd/stacks/{name}/images/load?name=` takes a tar archive in gzip. Its first file has this name and an UploadHead. Each other
- * file is a layer, and has its `Digest` as its name.
+ * The name of the first file in the gzipped tar archive that `POST /swarmd/stacks/{name}/images/load?name=` takes. This file contains an
+ * UploadHead. Every other file is a layer, and is named after the layer's `Digest`.
  */
 export const UPLOAD_HEAD = 'image.json'
 

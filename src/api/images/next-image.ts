@@ -18,13 +18,16 @@ export interface WantedImage {
 /** The leader's command to fetch an image. */
 export interface NextImage extends WantedImage {
   readonly specVersion: number
-  /** the task that will be replaced; the node names it to request the image from another node */
+  /** the task that will be replaced; the node gives this id when it requests the image from another node */
   readonly taskId: string
-  /** The outdated tasks in whose status the node reports the result. Usually none, because a `ready` successor implies the result. */
+  /**
+   * Ids of the outdated tasks in whose status the node must report whether it has got the image. The list is usually empty, because a
+   * successor that reaches the state `ready` already shows that the image is there.
+   */
   readonly reportIn: readonly string[]
 }
 
-/** The node answers when it has the image. When a volume moves, its new node gets this command before the volume's tasks stop. */
+/** Tells a node to fetch an image, and to answer when it has it. The target node of a volume's move gets this before the tasks stop. */
 export interface FetchCommand {
   readonly kind: 'fetch-image'
   readonly image: NextImage
@@ -33,9 +36,9 @@ export interface FetchCommand {
 export type NextImageState = 'present' | 'fetching' | { readonly failed: string } | 'unknown'
 
 /**
- * Whether the node of an outdated task has the service's new image. It stays 'fetching' unless the task has a live successor that waits
- * for an address or for room, because only then is the result reported. 'unknown': no result will come, because the image is
- * unchanged, the task does not run, or its node is too old or not ready.
+ * Whether the node of an outdated task has the service's new image. The node reports this only while the task's successor is waiting for an
+ * address or a node; without a report, the result is 'fetching'. 'unknown' means that no report will come, because the image is unchanged,
+ * the task does not run, or the node is too old or not ready.
  */
 export function nextImageOn(oldTask: Task, service: Service, node: Node | undefined): NextImageState {
   const canFetch = node?.status.state === 'ready' && (node.olderLevel ?? LEVELS.safeUpdates) >= LEVELS.safeUpdates
@@ -52,7 +55,7 @@ export function nextImageOf({ spec, status, desiredState }: Task, service: Servi
   return image === spec.ContainerSpec?.Image ? undefined : image
 }
 
-/** The command for the image of the task's successor, which has the service's spec. */
+/** Builds the command to prefetch the image in the service's current spec, which the successor of `task` will run. */
 export function successorImage({ id, specVersion, spec, registryAuth }: Service, task: Task): NextImage {
   const image = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
   const wanted = { serviceId: id, image, registryAuth: paddedLogin(registryAuth), policy: pullPolicy(spec.Labels) }

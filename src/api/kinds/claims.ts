@@ -17,7 +17,7 @@ export type ClaimCode =
 export interface Claim {
   readonly key: string
   readonly code: ClaimCode
-  /** for the message: "network name 'web'" */
+  /** how the error message names the claimed thing, such as "network name 'web'" */
   readonly what: string
 }
 
@@ -75,7 +75,10 @@ export function taskClaims(task: Task): readonly Claim[] {
   return occupiesNode(task) && !task.sharesRoom ? [...addresses, ...hostPortClaims(task)] : addresses
 }
 
-/** A task that shares resources with its slot's other tasks does not hold these claims; the store checks its ports on assignment. */
+/**
+ * The claims on the task's host-mode ports. A task with `sharesRoom` does not hold them, because its predecessor may still have the same
+ * ports. The store checks the ports of such a task when it is assigned (manager/store/shared-room.ts).
+ */
 export function hostPortClaims(task: Task): readonly Claim[] {
   return hostPorts(task).map(
     (port): Claim => ({

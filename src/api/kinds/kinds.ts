@@ -36,9 +36,9 @@ export interface Kind<T> {
     readonly file: string
     /** position of the file in the archive */
     readonly place: number
-    /** A line without this field is damaged. */
+    /** A field that every object of this kind has. A line of the backup without this field counts as damaged. */
     readonly field: keyof T & string
-    /** the field is a string, not an object */
+    /** Set if the value of `field` is a string instead of an object. */
     readonly isText?: true
   }
 }
@@ -181,7 +181,10 @@ export function kindOf({ kind }: StoreObject): Omit<Kind<StoreObject>, 'backup'>
   return KINDS[kind]
 }
 
-/** A new format only adds kinds. So data is written in the oldest format that can hold it, which older versions may be able to read. */
+/**
+ * The oldest format version that can hold these objects, so that older versions of swarmd can read the data whenever possible. It depends
+ * only on the objects' kinds, because a new format does nothing but add kinds.
+ */
 export function formatFor(objects: readonly { readonly kind: ObjectKind }[]): number {
   return objects.reduce((format, { kind }) => Math.max(format, KINDS[kind].format), 1)
 }

@@ -8,7 +8,7 @@
 //   node    linked      other commands can now name the link, and the node no longer listens
 //   node    flow        repeated until the end
 
-/** The length of `Random.id`. */
+/** The length of a link's ticket (`LinkCommand.ticket`), which is that of an id from `Random.id`. */
 export const TICKET_LENGTH = 25
 /** The connect timeout. If a firewall drops the port, a transfer is delayed by this long. */
 export const LINK_DIAL_MS = 2_000
@@ -24,7 +24,7 @@ export interface LinkCommand {
   readonly port: number
 }
 
-/** A `problem` is empty after a success. */
+/** The control messages that set up and monitor a link. A `problem` field is empty if the step has succeeded. */
 export type LinkNote =
   | { readonly kind: 'listening'; readonly problem: string }
   | { readonly kind: 'dial'; readonly address: string }

@@ -9,20 +9,23 @@ export interface LogOrigin {
   readonly serviceName: string
   /** 0 for a global service */
   readonly slot: number
-  /** undefined: no stack, or unknown. Only callers with access to all stacks see such a log. */
+  /**
+   * The task's stack; undefined if it has none or the stack is unknown. Without a stack, only callers with access to all stacks see the
+   * log.
+   */
   readonly stack?: string | undefined
   readonly jobIteration?: number | undefined
-  /** undefined if they are not known */
+  /** ids of the task's secrets, whose values can then be masked in the log; undefined if they are not known */
   readonly secretIds?: readonly string[] | undefined
 }
 
 export type LogSubject =
-  /** a stored service; with `name`, also earlier services of that name in `stack` */
+  /** the logs of an existing service; with `name`, also those of removed services that had this name in `stack` */
   | { readonly kind: 'service'; readonly id: string; readonly name?: string; readonly stack?: string | undefined }
   | { readonly kind: 'run'; readonly serviceId: string; readonly jobIteration: number }
-  /** `text`: a name, or a whole id */
+  /** the logs of a removed service; `text` is its name or its whole id */
   | { readonly kind: 'removed-service'; readonly text: string }
-  /** `text`: 12 characters of an id or more, `service.slot`, or `service.slot.` and the beginning of an id */
+  /** the logs of a task; `text` is at least 12 characters of its id, `service.slot`, or `service.slot.` followed by the start of its id */
   | { readonly kind: 'task'; readonly text: string }
 
 export interface KeptQuery {
@@ -42,13 +45,13 @@ export const KEPT_STREAM = {
   origins: 4,
   /** with `tail`, the times of the lines that follow, in microseconds; otherwise empty */
   times: 5,
-  /** the index of the origin of the next lines */
+  /** says which log the following lines belong to, as an index into the list of origins */
   turn: 6,
 } as const
 
 /** The answer of DELETE /swarmd/services/{id}/logs. */
 export interface DeletedLogsJson {
-  /** the number of tasks */
+  /** the number of tasks whose logs were deleted */
   readonly Deleted: number
   /** for each node that has not confirmed the deletion, its name and the reason */
   readonly Missing: readonly string[]
@@ -58,7 +61,7 @@ export const KEPT_LIMITS = {
   /** Per task: how many of its last lines are kept, and their compressed size. */
   lines: 250_000,
   sizeBytes: 10 * 1024 * 1024,
-  /** Per node. */
+  /** The number of logs that one node keeps. */
   logs: 10_000,
   /** A node holds the timestamp of each `tail` line in memory. A `tail` above this limit returns all lines. */
   tailLines: 100_000,

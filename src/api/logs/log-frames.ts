@@ -51,7 +51,10 @@ export class FrameReader {
   }
 }
 
-/** The frames of a stream, in batches as they arrive. @throws {Error} if the stream is malformed */
+/**
+ * The frames of a stream, in batches as they arrive.
+ * @throws {Error} if the stream is malformed
+ */
 export async function* framesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly Frame[]> {
   const reader = new FrameReader()
   for await (const chunk of chunks) {
@@ -84,8 +87,8 @@ export interface LineStyle {
 }
 
 /**
- * Returns a function that replaces the timestamp and details at the start of a line with those that the client asked for. Its `hasDetails`
- * says whether the line has the log driver's own details after the timestamp.
+ * Returns a function that replaces the timestamp and details at the start of a line with those that the client asked for. That function's
+ * parameter `hasDetails` says whether the line has the log driver's own details after the timestamp.
  */
 export function lineStyler({ timestamps, details }: LineStyle): (payload: Buffer, hasDetails: boolean) => Buffer {
   // Cached, because all lines of a task have the same details, and encoding them costs more than the rest of a line.

@@ -114,7 +114,10 @@ export class LogSearch {
   }
 }
 
-/** The position at which one read of a log ended. A second read starts at that timestamp, and so repeats the lines with that timestamp. */
+/**
+ * Remembers where one read of a log ended, so that a second read can continue there. The second read starts at the last timestamp, and so
+ * gets the lines with that timestamp again; `beyond` drops these duplicates.
+ */
 class Seam {
   #stamp = ''
   #repeated = 0

@@ -13,7 +13,7 @@ export interface ChannelSettings {
   readonly address: string
   /** the cluster's name in messages */
   readonly clusterName: string
-  /** empty: all problems, also those that belong to no stack */
+  /** the stacks whose problems are sent; empty: all problems are sent, including those that belong to no stack */
   readonly stacks: readonly string[]
   /** the lowest severity that is sent */
   readonly severity: Severity
@@ -29,7 +29,7 @@ export interface ChannelState {
   /** when the last message that listed all open alerts was sent */
   readonly remindedMs: number
   readonly mutedUntilMs: number
-  /** undefined before the first attempt */
+  /** the result of the last attempt to deliver a message; undefined before the first attempt */
   readonly outcome?: Outcome | undefined
 }
 
@@ -39,7 +39,10 @@ export interface ChannelRecord extends ChannelSettings, ChannelState {}
 export interface Alert {
   /** 16 hex digits, from the problem's key */
   readonly id: string
-  /** `new` and `ended` await delivery. A failed delivery may still have arrived, so the end of a `new` alert is sent too. */
+  /**
+   * `new`: the alert has yet to be delivered. `told`: it was delivered. `ended`: its "resolved" message has yet to be delivered. That
+   * message is also sent for an alert that was still `new`, because a delivery that seemed to fail may have arrived.
+   */
   readonly state: 'new' | 'told' | 'ended'
   readonly kind: ProblemKind | 'test'
   readonly severity: Severity
@@ -48,25 +51,25 @@ export interface Alert {
   readonly stack: string
   readonly summary: string
   readonly startedMs: number
-  /** 0 until the state is `ended` */
+  /** when the problem ended; 0 until the state is `ended` */
   readonly endedMs: number
 }
 
 export interface Outcome {
   /** when the last message was delivered, or when the current series of failures or of heartbeats began */
   readonly atMs: number
-  /** empty after a successful delivery */
+  /** why the last delivery failed; empty if it succeeded */
   readonly error: string
   /** consecutive failures, counted up to LASTING_FAILURES */
   readonly failures: number
-  /** from the receiver's Retry-After; 0 without one */
+  /** the time for the next attempt that the receiver has asked for with Retry-After; 0 if it has not */
   readonly retryAtMs: number
 }
 
 /** After this many consecutive failures, the channel itself is reported as a problem. */
 export const LASTING_FAILURES = 5
 
-/** A mute that lasts longer than a user can request was set with a wrong clock, and is ignored. */
+/** Whether the channel is muted now. A mute that lasts longer than a user can request was set with a wrong clock, and is ignored. */
 export function isMuted({ mutedUntilMs }: Pick<ChannelState, 'mutedUntilMs'>, wallMs: number): boolean {
   return mutedUntilMs > wallMs && mutedUntilMs - wallMs < (LIMITS.muteDays + 1) * 86_400_000
 }

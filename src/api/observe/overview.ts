@@ -42,7 +42,7 @@ export interface OverviewService {
   readonly Update: string
   /** Docker's `Version.Index` */
   readonly Version: number
-  /** names, without the ingress network */
+  /** names of the service's networks, without the ingress network */
   readonly Networks: readonly string[]
   /** as `8080:80/tcp` */
   readonly Ports: readonly string[]

@@ -24,7 +24,7 @@ export type ProblemKind =
   | 'backup'
   | 'notification'
 
-/** `critical`: users of an application notice it, or data is in danger. */
+/** A problem is `critical` if users of an application notice it, or if data is in danger. */
 export type Severity = 'critical' | 'warning'
 
 export interface ProblemObject {
@@ -34,18 +34,21 @@ export interface ProblemObject {
 }
 
 export interface ProblemJson {
-  /** stable for as long as the problem lasts, and the same on every manager */
+  /** identifies the problem; it stays the same while the problem lasts, and is the same on every manager */
   readonly Key: string
   readonly Kind: ProblemKind
   readonly Severity: Severity
   readonly Object: ProblemObject
-  /** `path-broken`: the ids of the nodes at the other ends */
+  /** only for the kind `path-broken`: the ids of the nodes at the other ends of this node's broken tunnels */
   readonly Peers?: readonly string[]
   /** empty if the object belongs to no stack */
   readonly Stack: string
   /** one sentence that names the object: "shop_web runs 1 of 3 replicas" */
   readonly Summary: string
-  /** Why, in one line; empty if the summary says it. It never quotes a container's output, because viewers and chat rooms read it. */
+  /**
+   * The problem's cause in one line; empty if `Summary` already gives it. It never quotes a container's output, because it is shown to
+   * users who may not read logs, and is sent to chat rooms.
+   */
   readonly Cause: string
   /** what to do, in one sentence */
   readonly Advice: string

@@ -20,9 +20,9 @@ export interface TaskCause {
 export interface FailedCheck {
   /** -1 if the check has timed out or could not start */
   readonly ExitCode: number
-  /** with the task's secrets redacted; empty for callers who may not read logs */
+  /** the check's output, with the task's secrets redacted; empty for callers who may not read logs */
   readonly Output: string
-  /** set if the check has timed out */
+  /** the check's timeout; only set if the check has timed out */
   readonly TimeoutMs?: number
   /** set if the task is stopped as unhealthy before any check has passed */
   readonly NeverPassed?: true

@@ -4,9 +4,9 @@ import type { DependencyCondition } from '../depends-on.ts'
 
 export type TaskWait =
   | { readonly For: 'node' }
-  /** its volume is unreachable, or it is unclear which data is current */
+  /** the task's volume is unreachable, or it is unclear which copy of the data is current */
   | { readonly For: 'volume' }
-  /** its volume is being moved to another node */
+  /** the task's volume is being moved to another node */
   | { readonly For: 'volume-move' }
   | { readonly For: 'services'; readonly Services: readonly AwaitedService[] }
 

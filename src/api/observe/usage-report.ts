@@ -28,16 +28,19 @@ export interface UsageQuery {
   readonly by: UsageGroup
   /** the services to include, each with its current stack */
   readonly services: readonly (readonly [serviceId: string, stack: string])[]
-  /** If set, also include removed services: those in neither `services` nor `existing`, optionally only those last seen in `stack`. */
+  /**
+   * If set, the report also covers removed services, which are those in neither `services` nor `existing`. With `stack`, it covers only the
+   * removed services that were last seen in that stack.
+   */
   readonly removed?: { readonly existing: readonly string[]; readonly stack?: string }
-  /** undefined: no history */
+  /** the period for which the report should include past usage; undefined: only the current usage */
   readonly window?: UsageWindow
 }
 
 export interface HistoryRow {
   /** the id of the service or task, the name of the stack, or '' for the node */
   readonly key: string
-  /** only set for a service */
+  /** the service's name; empty in the row of a task, stack or node */
   readonly name: string
   /** how much of the window has samples, counted from the row's first sample */
   readonly livedMs: number
@@ -51,11 +54,11 @@ export interface UsageReport {
   readonly history: readonly HistoryRow[]
   /** why running tasks are missing from `tasks`; '' if none are missing */
   readonly problem: string
-  /** missing from older versions */
+  /** the size and free space of the node's disks; older versions do not report them */
   readonly disks?: readonly DiskJson[]
 }
 
-/** undefined unless the text is a duration that the history covers */
+/** Parses the duration of `since`; undefined if the text is not a duration, or is longer than the history that nodes keep. */
 export function usageSinceMs(text: string): number | undefined {
   const sinceMs = durationMs(text) ?? 0
   return sinceMs > 0 && sinceMs <= USAGE_TIERS[1].spanMs ? sinceMs : undefined

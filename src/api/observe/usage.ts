@@ -5,7 +5,7 @@ export const USAGE_GROUPS = ['service', 'stack', 'task', 'node'] as const
 export type UsageGroup = (typeof USAGE_GROUPS)[number]
 
 export interface UsageValues {
-  /** 1 is one busy core */
+  /** CPU use, where 1 means one fully busy core */
   readonly Cores: number
   /** without the page cache that the kernel can drop, as in `docker stats` */
   readonly MemoryBytes: number
@@ -25,8 +25,8 @@ export function usageValues(read: (field: keyof UsageValues) => number): UsageVa
 }
 
 /**
- * The mean of each step; null where no node has a sample. `PeakMemoryBytes` adds up the highest sample of each service on each node, which
- * need not have been at the same moment of the step.
+ * For each value, its mean in each time step; null where no node has a sample. `PeakMemoryBytes` is not a mean, but the sum of the highest
+ * samples of each service on each node. These samples may be from different moments of the step.
  */
 export type UsageColumns = { readonly [K in keyof UsageValues | 'PeakMemoryBytes']: readonly (number | null)[] }
 
@@ -36,18 +36,18 @@ export interface UsageSeries extends UsageColumns {
   readonly StepMs: number
   /** averaged over the time that has samples */
   readonly Mean: UsageValues
-  /** the most that a single task has used, which is what a limit applies to */
+  /** the most memory that any single task has used; a memory limit applies per task, so this is the value to compare with it */
   readonly TaskPeakMemoryBytes: number
 }
 
-/** Sums over the running tasks. A limit is 0 if one of them has none. The limits of a node are its capacity. */
+/** Limits or reservations, summed over the running tasks. A limit is 0 if any of the tasks has none. A node's limits are its capacity. */
 export interface UsageBounds {
   readonly Cores: number
   readonly MemoryBytes: number
 }
 
 export interface UsageRowJson extends UsageValues {
-  /** for a stack, its name; empty for the services without a stack */
+  /** the id of the service, task or node, or the name of the stack; empty in the row for the services without a stack */
   readonly ID: string
   readonly Name: string
   readonly Tasks: number
@@ -70,9 +70,9 @@ export interface DiskJson {
 }
 
 export interface MachineJson {
-  /** as the scheduler counts it: includes tasks that are starting or restarting, and tasks that the caller may not see */
+  /** The node's reserved resources as the scheduler counts them, including tasks that are starting or that the caller may not see. */
   readonly Reserved: UsageBounds
-  /** the services that the caller sees, the largest first */
+  /** the reservations of each service that the caller may see, the largest first */
   readonly ReservedBy: readonly (UsageBounds & { readonly Name: string })[]
   /** empty if the node does not report its disks */
   readonly Disks: readonly DiskJson[]

@@ -5,7 +5,7 @@
 
 import type { PageAction } from './actions.ts'
 
-/** The WebSocket's subprotocols are this one and the token. */
+/** Where the page opens its WebSockets. It must request two subprotocols: `protocol`, and the token from the page's address. */
 export const SOCKET = { path: '/socket', protocol: 'swarmctl-page' } as const
 
 /** The page's first message on a WebSocket. */

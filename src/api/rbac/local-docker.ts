@@ -1,4 +1,4 @@
 // The command that reaches the local Docker Engine from a shell that points at a cluster.
 
-/** The context `default` uses DOCKER_HOST, so the variable must be unset too. */
+/** DOCKER_HOST is unset because it would also redirect the context `default`. */
 export const LOCAL_DOCKER: string = 'env -u DOCKER_HOST docker --context default'

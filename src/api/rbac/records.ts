@@ -3,7 +3,7 @@
 import type { Rights } from './rights.ts'
 
 export interface UserCertificate {
-  /** in the format of node:crypto */
+  /** the certificate's serial number, in the format of node:crypto */
   readonly serial: string
   /** digest of the root that signed it, in the format of `RootCa.digest` */
   readonly root: string
@@ -16,7 +16,7 @@ export interface UserCertificate {
 export interface UserRecord {
   readonly name: string
   readonly rights: Rights
-  /** undefined until a context is exported, and after it is revoked */
+  /** the user's client certificate; undefined until a context is exported for the user, and after the certificate is revoked */
   readonly certificate?: UserCertificate | undefined
 }
 

@@ -6,7 +6,7 @@ export type Role = (typeof ROLES)[number]
 
 export interface Rights {
   readonly role: Role
-  /** undefined: all stacks. An admin has no list. */
+  /** the stacks to which the rights apply; undefined means all stacks, which is always the case for an admin */
   readonly stacks?: readonly string[] | undefined
   /** lets a viewer read logs */
   readonly logs?: boolean | undefined
@@ -33,7 +33,7 @@ export function may(rights: Rights, action: Action): boolean {
   return hasRole(rights, ACTIONS[action].role) || (action === 'logs' && rights.logs === true)
 }
 
-/** @param stack undefined for an object outside any stack, which only callers with access to all stacks can see */
+/** Whether the rights cover `stack`. For an object outside any stack, pass undefined: only callers with access to all stacks see it. */
 export function sees({ stacks }: Rights, stack: string | undefined): boolean {
   return stacks === undefined || (stack !== undefined && stacks.includes(stack))
 }

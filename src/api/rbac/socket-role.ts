@@ -7,7 +7,7 @@ import { roleProblem, stacksProblem } from './user-json.ts'
 export const SOCKET_ROLE_LABEL = 'io.swarmctl.docker-socket.role'
 export const SOCKET_STACKS_LABEL = 'io.swarmctl.docker-socket.stacks'
 
-/** undefined if the labels give no role, or are invalid */
+/** The rights that the labels give the service's tasks; undefined if the labels give no role, or are invalid. */
 export function socketRights(labels: Labels | undefined): Rights | undefined {
   const role = labels?.[SOCKET_ROLE_LABEL]
   if (role === undefined || roleProblem(role) !== undefined) return undefined

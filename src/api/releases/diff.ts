@@ -11,7 +11,10 @@ export interface ServiceDiff {
   readonly fields: readonly FieldChange[]
 }
 
-/** @param from undefined before the first release. Both releases must have their specs. */
+/**
+ * Lists the services that differ between two releases. Both releases must have been read with their specs (`?specs=1`).
+ * @param from the older release; undefined if `to` is the stack's first release
+ */
 export function releaseDiff(from: ReleaseJson | undefined, to: ReleaseJson): readonly ServiceDiff[] {
   const before = new Map(from?.Services?.map((service) => [service.Name, service]))
   const after = new Map(to.Services?.map((service) => [service.Name, service]))

@@ -11,14 +11,14 @@ export interface ReleaseOptions {
   readonly RollbackOnFailure?: boolean
   /** The client will not wait for the result. */
   readonly Detach?: boolean
-  /** 0 or absent: no limit */
+  /** the time limit for the release; 0 or absent: no limit */
   readonly TimeoutMs?: number
 }
 
 export interface ReleasedService {
   /** as for `POST /services/create`; a reference to a secret or config of the same request has no id */
   readonly Spec: ServiceSpec
-  /** as the header X-Registry-Auth */
+  /** the login for the image's registry, in the format of the header X-Registry-Auth */
   readonly RegistryAuth?: string
   /** If given, the release is refused when the service's spec has changed since this version (`PlannedAction.Version`). */
   readonly Version?: number
@@ -36,7 +36,9 @@ export interface DeployRequest extends ReleaseOptions {
   /** Other services of the stack stay as they are, unless `Prune` is set. */
   readonly Services: readonly ReleasedService[]
   readonly Prune?: boolean
-  /** The leader creates these before it stores the release. This field and those below need `LEVELS.releaseObjects`. */
+  /**
+   * Networks, secrets and configs that the leader creates before it stores the release. They and `CleanUp` need `LEVELS.releaseObjects`.
+   */
   readonly Networks?: readonly NetworkCreateBody[]
   readonly Secrets?: readonly ReleasedPayload[]
   readonly Configs?: readonly ReleasedPayload[]
@@ -48,21 +50,24 @@ export interface DeployRequest extends ReleaseOptions {
 
 /** The body of `POST /swarmd/stacks/{name}/rollback`. */
 export interface RollbackRequest extends ReleaseOptions {
-  /** default: the newest good release that differs from what runs; after a rollback that only undid a scale, `EarlierVersion` */
+  /**
+   * The release to return to. The default is the newest good release that differs from what runs. If the last release was a rollback that
+   * only changed numbers of replicas, the default is its `UndoesOnlyScale.EarlierVersion`.
+   */
   readonly Number?: number
 }
 
 export interface ReleaseAnswer {
   /**
-   * - `new`: `Release` is stored.
-   * - `unchanged`: `Release` already has, or is about to reach, the requested state.
-   * - `busy`: nothing is stored, because `Release` runs and must end first. The client plans again after its end.
+   * - `new`: a new release was stored, and `Release` describes it.
+   * - `unchanged`: the existing release in `Release` already has, or is about to reach, the requested state.
+   * - `busy`: nothing was stored, because the release in `Release` is still running. The client plans again when that one has ended.
    */
   readonly Outcome: 'new' | 'unchanged' | 'busy'
   readonly Release: ReleaseJson
-  /** keyed by service name */
+  /** the warnings for each service, keyed by the service's name */
   readonly Warnings: Readonly<Record<string, readonly string[]>>
-  /** only for `unchanged`: what the request has cleaned up */
+  /** only for the outcome `unchanged`: the networks, secrets and configs that the request has cleaned up */
   readonly CleanUp?: readonly CleanedObjectJson[]
 }
 
@@ -89,10 +94,13 @@ export interface ReleaseServiceJson {
   readonly Name: string
   /** with its digest, if it was pinned */
   readonly Image: string
-  /** names, which end with the version: `shop_key.2` */
+  /** the names of the service's secrets, including their version suffix: `shop_key.2` */
   readonly Secrets: readonly string[]
   readonly Configs: readonly string[]
-  /** Only with `?specs=1`. Equal specs have equal ids, so a client can detect a difference even in values that it may not see. */
+  /**
+   * Identifies the spec; only sent with `?specs=1`. Equal specs have equal ids, so a client can detect a difference even in values that it
+   * may not see.
+   */
   readonly SpecID?: string
   /** only with `?specs=1`; networks are named, not given by id */
   readonly Spec?: ServiceSpec
@@ -114,14 +122,14 @@ export interface ReleaseJson {
   readonly Message: string
   readonly CreatedAt: string
   readonly EndedAt?: string
-  /** `superseded`: it was live, and a later release exists */
+  /** `superseded` means that the release was live, and that a later release exists */
   readonly State: ReleaseState | 'superseded'
   readonly Reason?: string
   readonly RollbackOnFailure: boolean
   /** the number of the release that rolls this one back */
   readonly TakenBackBy?: number
   readonly Steps: readonly ReleaseStepJson[]
-  /** only for a release that was live */
+  /** the networks, secrets and configs that the release cleans up; only set once the release has become live */
   readonly CleanUp?: readonly CleanedObjectJson[]
   readonly Services?: readonly ReleaseServiceJson[]
 }

@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../spec.ts'
 /** One spec of one service. It never changes. */
 export interface RevisionRecord {
   readonly stack: string
-  /** in the form in which a service stores it */
+  /** the spec, in the same form as in a stored service */
   readonly spec: ServiceSpec
   /** The X-Registry-Auth header; empty: the service keeps its login. The API never shows it. */
   readonly registryAuth: string
@@ -23,7 +23,7 @@ export interface RevisionRecord {
  */
 export type ReleaseCause = 'deploy' | 'rollback' | 'restore' | 'take-back' | 'change' | 'scale' | 'found'
 
-/** A release that was live keeps that state, so that it stays a target for rollbacks. */
+/** A release that has become `live` keeps this state even when later releases follow, so that it stays a target for rollbacks. */
 export type ReleaseState = 'running' | 'live' | 'failed' | 'overtaken'
 
 export interface ReleaseStep {
@@ -35,7 +35,10 @@ export interface ReleaseStep {
   readonly state: 'waiting' | 'applied' | 'done' | 'failed'
   /** The service's `pre_start` steps run before it gets its spec. */
   readonly runsPreStart?: true
-  /** The job of the last `pre_start` step that was started. The step must not run again, even if somebody removes that job. */
+  /**
+   * The id of the job that runs the most recently started `pre_start` step. It is stored so that this step does not run again, even if
+   * somebody removes the job.
+   */
   readonly preStartJobId?: string
   /** The step failed because its new tasks returned too many 5xx responses. This failure is final. */
   readonly hasTooMany5xx?: true
@@ -53,7 +56,7 @@ export interface CleanedObject {
   readonly id: string
   readonly name: string
   readonly state: 'waiting' | 'removed' | 'kept'
-  /** for users: why it is kept */
+  /** a text for users that says why the object was not removed */
   readonly reason?: string
 }
 
@@ -64,7 +67,7 @@ export interface ReleaseRecord {
   readonly cause: ReleaseCause
   /** for `rollback` and `take-back` (automatic rollback): the number of the release that this release restores */
   readonly restores?: number
-  /** empty if the cluster acted by itself, or the user is unknown */
+  /** the user who asked for the release; empty if the cluster acted by itself, or if the user is unknown */
   readonly user: string
   readonly message: string
   /** The user on whose behalf the leader acts, with the rights at the time of the request. undefined if the release changes nothing. */

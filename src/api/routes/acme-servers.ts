@@ -14,7 +14,10 @@ export function directoryOf(text: string): string | undefined {
   return DIRECTORIES.get(text) ?? (/^https:\/\/[^\s@]{1,500}$/.test(text) && URL.canParse(text) ? text : undefined)
 }
 
-/** The route option `acme`: on, off, or the URL of a directory. @throws {ValueError} */
+/**
+ * Parses the route option `acme`: on, off, or an ACME server, for which the URL of its directory is returned.
+ * @throws {ValueError}
+ */
 export function acmeOptionOf(text: string): boolean | string {
   if (/^(on|off|true|false)$/i.test(text)) return switchOf(text)
   const directory = directoryOf(DIRECTORIES.has(text.toLowerCase()) ? text.toLowerCase() : text)

@@ -7,7 +7,10 @@ import { hostOf, invalid, itemsOf, portOf } from './route-values.ts'
 const MAX_HEADERS = 64
 const MAX_VALUE = 8_192
 const MAX_URL = 1_024
-/** The proxy removes every spelling of a header name with `-`, `_` or `.` between its words, so each word triples the spellings. */
+/**
+ * The most words in a header's name. To remove a header, the proxy removes every spelling with `-`, `_` or `.` between the words, so each
+ * further word triples the number of spellings.
+ */
 const MAX_WORDS = 6
 /** These headers determine where an HTTP message ends, so labels must not name them. */
 const FRAMING = /^(content-length|transfer-encoding)$/i
@@ -32,7 +35,10 @@ export function fewHeaders<T>(headers: readonly T[]): readonly T[] {
   return headers
 }
 
-/** Joins the lines of a long value. It may contain braces, which the worker escapes. Errors never quote it. */
+/**
+ * Parses a header's value, and joins its lines into one. The value may contain braces, because the worker escapes them for Caddy. Errors
+ * never quote the value.
+ */
 export function headerValueOf(text: string): string {
   if (text.length > MAX_VALUE) throw new ValueError(`the value has ${text.length} characters, ${MAX_VALUE} at most`)
   const value = text.replace(/\s+/g, (space) => (/[\r\n]/.test(space) ? ' ' : space))
@@ -59,7 +65,10 @@ export function originOf(text: string): string {
   throw invalid('origin', text, 'must be * or like https://app.example.com')
 }
 
-/** @param stack the stack in which a short service name is resolved */
+/**
+ * Parses the URL of an auxiliary server, such as one for authentication, into the server and the path with its query.
+ * @param stack the stack in which the host is looked up if it is the short name of a service
+ */
 export function peerUrlOf(text: string, stack: string | undefined): { readonly peer: PeerUrl; readonly uri: string } {
   const [, scheme, host, port, rest = ''] = /^(https?):\/\/([^/:?@]+)(?::(\d+))?([/?].*)?$/i.exec(text) ?? []
   // The error does not quote the text, which may contain a password.

@@ -21,7 +21,10 @@ export function addressOf(text: string): Address {
   return address
 }
 
-/** Adds `www.` to the host, or removes it; undefined for a wildcard. @throws {ValueError} */
+/**
+ * Adds `www.` to the host, or removes it if the host has it. Returns undefined for a wildcard.
+ * @throws {ValueError}
+ */
 export function wwwTwin(host: string): string | undefined {
   if (host.startsWith('*.')) return undefined
   return host.startsWith('www.') ? host.slice('www.'.length) : hostOf(`www.${host}`)

@@ -108,7 +108,10 @@ export function usersOf(text: string): readonly User[] {
   return users
 }
 
-/** The ranges of upstream proxies; empty if any item is invalid. Spaces separate items too, as in a list that a shell has expanded. */
+/**
+ * Parses the addresses and subnets of upstream proxies; returns an empty list if any item is invalid. Items may also be separated by
+ * spaces, as in a list that a shell has expanded.
+ */
 export function sendersIn(text: string): readonly string[] {
   const rangeOf = (item: string): string => {
     const address = parseAddress(item)

@@ -7,7 +7,7 @@ export interface Route {
   readonly scheme: 'http' | 'https'
   /** lower-case ASCII, possibly with `*.` in front; empty: every host */
   readonly host: string
-  /** empty: every path */
+  /** the path that a request must match, in the way that `match` says; empty: every path */
   readonly path: string
   /** `folder`: the path and all below it; `prefix`: every path that begins with this text */
   readonly match: 'folder' | 'prefix' | 'exact'
@@ -22,7 +22,7 @@ export interface Route {
   readonly options: RouteOptions
 }
 
-/** Expressions are in Go's syntax. */
+/** A further test that a request must pass to match a route. Regular expressions are in Go's syntax. */
 export type Condition =
   | { readonly kind: 'host' | 'path'; readonly regex: string }
   | { readonly kind: 'plain-path'; readonly path: string; readonly isExact: boolean }
@@ -73,15 +73,15 @@ export interface Login {
 
 export interface Header {
   readonly name: string
-  /** empty: the header is removed */
+  /** the value to set; an empty value removes the header */
   readonly value: string
 }
 
 /** How the proxy verifies the certificate of an HTTPS server. */
 export interface Trust {
-  /** empty: the host of the request */
+  /** the name that the certificate must have; empty: the host of the request */
   readonly name: string
-  /** in DER and base64; undefined: the public roots */
+  /** the trusted root certificates, each as DER in base64; undefined: the public roots */
   readonly roots?: readonly string[] | undefined
   readonly verifies: boolean
 }
@@ -101,9 +101,9 @@ export interface PeerUrl {
 
 /** A `PeerName` after the managers have resolved it. */
 export interface Peer {
-  /** undefined: the server is outside the cluster, at the host in `origin` */
+  /** the service that runs the server; undefined if the server is outside the cluster, at the host in `origin` */
   readonly serviceId?: string | undefined
-  /** as in the label, such as http://authelia:9091; empty if it has no URL */
+  /** the server's scheme, host and port as the label gives them, such as http://authelia:9091; empty if the label gives no URL */
   readonly origin: string
   readonly port: number
   readonly protocol?: string | undefined

@@ -30,7 +30,7 @@ const row = rowMaker({ scopes: ['cluster'], level: LEVELS.basics })
 
 const LOOSE_DURATIONS: NonNullable<Setting['newerValues']> = {
   level: LEVELS.looseDurations,
-  // such as `.5h` and `+1h`
+  // Matches durations in a notation that older versions refuse, such as `.5h` and `+1h`.
   has: (_, text) => durationMs(text) !== undefined && !/^(?:0|(?:\d+(?:\.\d+)?[^\d.]+)+)$/.test(text),
 }
 
@@ -208,7 +208,7 @@ function offOrPort(text: string): number | 'off' | undefined {
   return /^[1-9]\d{3,4}$/.test(text) && Number(text) >= 1024 && Number(text) <= 65_535 ? Number(text) : undefined
 }
 
-/** 0 for `off` */
+/** Parses a size from 1 MiB to 10 GiB into bytes. Returns 0 for `off`, and undefined for any other text. */
 function offOrLogBytes(text: string): number | undefined {
   if (text === 'off') return 0
   if (!/^\d{1,11}(?:\.\d{1,3})? ?(?:[kmg](?:i?b)?|b)?$/i.test(text)) return undefined

@@ -188,7 +188,7 @@ export const CONTAINER_OPTIONS: readonly Setting<EngineFields>[] = [
     format: formatOf('an address such as 02:42:ac:11:65:43', [], (value) =>
       MAC.test(value) ? { config: { MacAddress: value } } : undefined,
     ),
-    // The value could be the MAC address of another container on the bridge.
+    // Only an admin may set this, because the value could be the MAC address of another container on the bridge.
     role: 'admin',
   }),
   row({

@@ -6,7 +6,7 @@ import type { Format } from './setting.ts'
 
 const MAX_QUOTED = 100
 
-/** @param read returns undefined for an invalid text */
+/** Builds a Format from the function `read`, which must return undefined for an invalid text. */
 export function formatOf<T>(
   accepted: string,
   examples: readonly string[],
@@ -37,14 +37,14 @@ export function flag(yes: string, no: string): Format<boolean> {
   return formatOf(`${yes} or ${no}`, [yes, no], (text) => (text === yes || text === no ? text === yes : undefined))
 }
 
-/** @param digits how the number must be written */
+/** The format of a number from `least` to `most`, whose text must also match the pattern `digits`. */
 export function numberFrom(least: number, most: number, digits: RegExp, examples: readonly string[]): Format<number> {
   return formatOf(`a number from ${least} to ${most}`, examples, (text) =>
     digits.test(text) && Number(text) >= least && Number(text) <= most ? Number(text) : undefined,
   )
 }
 
-/** In milliseconds. */
+/** The format of a duration from `least` to `most`. The parsed value is in milliseconds. */
 export function durationFrom(least: string, most: string, examples: readonly string[]): Format<number> {
   return formatOf(`a duration from ${least} to ${most}`, examples, (text) => {
     const givenMs = durationMs(text) ?? -1

@@ -30,7 +30,7 @@ export function nameAfterPrefix(label: string): string | undefined {
   return suggestions(word, ['swarmctl']).length > 0 ? name : undefined
 }
 
-/** The result may be a setting of another scope. */
+/** Finds the setting whose name is closest to the unknown label. It may be a setting of another scope than `scope`. */
 export function meantSetting(scope: Scope, label: string): Meant | undefined {
   const name = nameAfterPrefix(label)
   if (name === undefined) return undefined
@@ -51,7 +51,10 @@ export function meantSetting(scope: Scope, label: string): Meant | undefined {
       )
 }
 
-/** For labels with a variable part: compares only the fixed words, and keeps the rest of the name. */
+/**
+ * Finds the meant setting among those whose label has a variable part, such as a network's name. Only the words before that part are
+ * compared; the rest of `name` is kept in the suggested label.
+ */
 function meantMember(name: string, families: readonly Spelling[]): Meant | undefined {
   const typed = name.split('.')
   for (let count = 1; count <= MAX_FIXED_WORDS; count++) {
@@ -72,7 +75,7 @@ function nearest(name: string, spellings: readonly Spelling[]): Setting | undefi
   return byLetters.get(letters)
 }
 
-/** Users also leave out the word for the topic, and write `basic-auth` for `http.basic-auth`. */
+/** The ways to spell a setting's name: in full, and without the word for its topic, as users write `basic-auth` for `http.basic-auth`. */
 function spellingsOf(setting: Setting): readonly Spelling['words'][] {
   const words = fixedPart(setting).slice(SETTING_PREFIX.length).split('.').filter(Boolean)
   return words.length > 1 && TOPIC_WORDS.includes(words[0]!) ? [words, words.slice(1)] : [words]

@@ -25,7 +25,7 @@ const MAX_DRAIN_MS = 3_600_000
 
 interface LocalPort {
   readonly published: number
-  /** undefined: all protocols */
+  /** the port's protocol; undefined: all protocols */
   readonly protocol: string | undefined
 }
 
@@ -96,7 +96,7 @@ export const SERVICE = {
     label: 'io.swarmctl.restart.max-delay',
     help: 'the longest delay between restarts of a failing task; 0s: the delay does not grow, as in Docker',
     format: LONG_DURATION,
-    // Kept short, because the failures are often caused by another service, and nothing signals when that service is back.
+    // The default is short, because tasks often fail while another service is down, and nothing signals when that service is back.
     byDefault: '15s',
     role: 'deployer',
   }),

@@ -44,7 +44,7 @@ export interface Setting<T = unknown> {
   readonly unset?: string
   /** the feature level from which all managers know the label */
   readonly level: number
-  /** values that need a higher level; `name` is how a refusal names them */
+  /** the values that need a higher feature level than `level`; `name` is what the error message calls them */
   readonly newerValues?: {
     readonly level: number
     readonly name?: string
@@ -60,7 +60,7 @@ export interface Setting<T = unknown> {
   readonly holdsEnvironment?: true
   /** The label restricts access to a route, so a typo in its name leaves the route open. */
   readonly guards?: true
-  /** Set if only `swarm init` accepts the label. The text tells users how to make the change later. */
+  /** Set if only `swarm init` accepts the label. The text tells users how they can change the setting in an existing cluster. */
   readonly later?: string
   /** The program that writes the label. Shell completion does not offer such labels. */
   readonly writer?: 'swarmd' | 'swarmctl'
@@ -87,7 +87,7 @@ export function rowMaker(common: Common): RowMaker {
 
 const defaults = new WeakMap<Setting, unknown>()
 
-/** The API refuses invalid values, but another version may have stored one. Such a label counts as absent. */
+/** Reads a setting from the labels. An invalid value counts as absent: the API refuses those, but another version may have stored one. */
 export function settingValue<T>(setting: DefaultedSetting<T>, labels: Labels | undefined): T
 export function settingValue<T>(setting: Setting<T>, labels: Labels | undefined): T | undefined
 export function settingValue<T>(setting: Setting<T>, labels: Labels | undefined): T | undefined {
@@ -99,7 +99,7 @@ export function settingValue<T>(setting: Setting<T>, labels: Labels | undefined)
   return defaults.get(setting) as T
 }
 
-/** undefined if the text is invalid */
+/** Parses the value of a setting; undefined if the text is invalid. */
 export function validValue<T>({ format }: Setting<T>, label: string, text: string): T | undefined {
   try {
     return format.parse(text, label)

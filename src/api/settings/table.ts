@@ -43,7 +43,7 @@ export function settingOf(scope: Scope, label: string): Setting | undefined {
   return settingsNamed(name).find(({ scopes }) => scopes.includes(scope))
 }
 
-/** The prefix is case-insensitive, so that a typo in its case cannot disable an access check. */
+/** Whether the label is an option of a route. Its prefix may be in any case, so that a typo in the case cannot disable an access check. */
 export function isRouteOption(label: string): boolean {
   return label.slice(0, HTTP_LABEL.length + 1).toLowerCase() === `${HTTP_LABEL}.`
 }

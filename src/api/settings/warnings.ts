@@ -34,7 +34,10 @@ interface Mistake {
   readonly leavesOpen: boolean
 }
 
-/** @param stored existing labels, which are skipped because they got their warning when they were written */
+/**
+ * Returns a warning for each label that looks like a setting but has no effect.
+ * @param stored the object's existing labels. They are skipped, because they got their warning when they were written.
+ */
 export function labelWarnings(scope: Scope, labels: Labels | undefined, stored: Labels = {}): readonly string[] {
   return textsOf(mistakesIn(scope, labels, scope === 'service' ? labels : {}, (label) => !Object.hasOwn(stored, label)))
 }
@@ -63,7 +66,10 @@ function textsOf(mistakes: readonly Mistake[]): readonly string[] {
   return [...new Set(gravestFirst.map(({ text }) => text))].slice(0, MAX_WARNINGS)
 }
 
-/** @param service the labels of the service that `labels` belong to */
+/**
+ * Finds the labels that look like settings but have no effect in this scope.
+ * @param service the service's own labels, which show whether it has routes and already has the setting that was meant
+ */
 function mistakesIn(
   scope: Scope,
   labels: Labels = {},
@@ -79,7 +85,7 @@ function mistakesIn(
 function mistakeOf(scope: Scope, label: string, service: Labels): Mistake | undefined {
   const [elsewhere] = settingsNamed(label)
   const meant = elsewhere ? { label, setting: elsewhere } : meantSetting(scope, label)
-  // A label of another program may have a prefix like ours.
+  // A label whose prefix only resembles ours may belong to another program, so it gets no warning unless it is close to a setting.
   if (!meant && !label.toLowerCase().startsWith(SETTING_PREFIX)) return undefined
   const isGuard = meant
     ? meant.setting.guards === true && !Object.hasOwn(service, meant.label)

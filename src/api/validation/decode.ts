@@ -41,8 +41,8 @@ export const flag: Decoder<boolean> = (value, path) => {
 }
 
 /**
- * @param value a bigint if the integer is too large for an exact JavaScript number. The result is then rounded, and
- * `object` stores the exact digits in a field `Digits`.
+ * Checks that the value is an integer from `least` to `most`. The value is a bigint if it is too large for an exact JavaScript number. The
+ * result is then rounded, and the decoder `object` stores the exact digits in a field `Digits`.
  */
 function checkedInteger(value: unknown, path: string, least: bigint, most: bigint): number {
   if (typeof value !== 'number' && typeof value !== 'bigint') throw expected(path, 'integer', value)

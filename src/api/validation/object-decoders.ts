@@ -71,7 +71,8 @@ export const nodeSpecDecoder: Decoder<NodeSpec> = object<NodeSpec>({
 })
 
 /**
- * Zeros are dropped, because they mean absent values here, which defaults replace later. Only `pointer` keeps a zero.
+ * Decodes the cluster's spec. A zero is dropped, because it means an absent value, which later gets a default. Only the fields that use
+ * `pointer` keep a zero.
  */
 export const swarmSpecDecoder: Decoder<SwarmSpec> = object<SwarmSpec>({
   Name: text,

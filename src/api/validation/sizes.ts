@@ -6,7 +6,10 @@ import { LIMITS } from '../limits.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { invalidArgument } from './refusal.ts'
 
-/** @throws {CodedError} INVALID_ARGUMENT, also if the service could be created, but not updated or restarted */
+/**
+ * Checks the size of a service's spec. The limits leave room for updates and restarts, which write more than the creation does.
+ * @throws {CodedError} INVALID_ARGUMENT
+ */
 export function validateServiceSize(spec: ServiceSpec, before?: ServiceSpec): void {
   const check = (what: string, limit: number, count: (one: ServiceSpec) => number): void =>
     checkCount(what, limit, count(spec), before ? count(before) : 0)
@@ -19,7 +22,10 @@ export function validateServiceSize(spec: ServiceSpec, before?: ServiceSpec): vo
   }
 }
 
-/** For the labels of nodes, networks, secrets, configs and the cluster. @throws {CodedError} INVALID_ARGUMENT */
+/**
+ * Checks the number and size of the labels of a node, network, secret, config or the cluster.
+ * @throws {CodedError} INVALID_ARGUMENT
+ */
 export function validateLabelSize(labels: Labels | undefined, before?: Labels): void {
   checkCount('labels', LIMITS.labels, labelCount(labels), labelCount(before))
   checkCount('bytes in labels', LIMITS.labelBytes, labelBytes(labels), labelBytes(before))

@@ -16,7 +16,10 @@ export interface SourceVolume extends RequiredVolume {
 }
 
 export type VolumeCommand =
-  /** Answers with an Inventory. With a `maxSizeAgeMs` of 0, the node also looks for changed files. `history`: see `Cluster.history`. */
+  /**
+   * Lists the node's volumes and copies, as an Inventory. If `maxSizeAgeMs` is 0, the node also checks its kept volumes (KEPT_LABEL) for
+   * changed files. `history` is the current `Cluster.history.id`.
+   */
   | { readonly kind: 'list'; readonly maxSizeAgeMs: number; readonly history?: string }
   /** Runs a shell command in one container that writes to the volume. */
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
@@ -32,7 +35,10 @@ export type VolumeCommand =
       readonly holders?: readonly string[]
       readonly history?: string
     }
-  /** Sends the note `changes`, then the files. `sinceMs` comes from the receiver's note `ready`. `isMove`: only tasks may write to the volume. */
+  /**
+   * Sends the note `changes`, and then the volume's files. `sinceMs` is the value from the receiver's note `ready`. With `isMove`, the
+   * command fails if a container that is not a task can write to the volume.
+   */
   | {
       readonly kind: 'send'
       readonly volume: SourceVolume
@@ -41,8 +47,10 @@ export type VolumeCommand =
       readonly link?: string
     }
   /**
-   * Updates the node's unfinished copy. It may reuse a generation before `keep` if a later generation has all its writes. `isLive`: the
-   * volume is not held. `pauses`: containers are paused during this pass, so the node prepares as much as it can before it sends `ready`.
+   * Receives files into the node's unfinished copy of the volume. To start that copy, the node may overwrite a complete copy whose
+   * generation is below `keep`, if a later copy has all its writes. With `isLive`, the volume may change during the transfer, because no
+   * `hold` is in effect. With `pauses`, containers are paused during the transfer, so the node prepares as much as it can before it sends
+   * `ready`.
    */
   | {
       readonly kind: 'receive'
@@ -55,8 +63,9 @@ export type VolumeCommand =
   /** Marks the unfinished copy as complete. */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
   /**
-   * Turns a complete copy into the volume, and returns its lineage. Existing data under that name is renamed to `keepAs`. With `isKept`,
-   * the copy becomes a kept volume (KEPT_LABEL) and starts no new branch. Idempotent.
+   * Turns a complete copy into the volume, and returns its lineage. Existing data under the volume's name is renamed to `keepAs`. With
+   * `isKept`, the copy only becomes a kept volume, which preserves data under another name (KEPT_LABEL), and starts no new branch. The
+   * command is idempotent.
    */
   | {
       readonly kind: 'install'
@@ -77,7 +86,7 @@ export type VolumeCommand =
       readonly replaces: readonly Lineage[]
       readonly history: string
     }
-  /** Renames the volume to `keepAs` if its stamp matches. Idempotent. */
+  /** Renames the volume to `keepAs`, but only if the volume on the node has the stamp in `volume`. The command is idempotent. */
   | { readonly kind: 'rename'; readonly volume: RequiredVolume; readonly keepAs: string }
   | { readonly kind: 'remove'; readonly name: string }
   /** Deletes the node's copies of a volume: all of them, or only those whose writes are all contained in `coveredBy`. */
@@ -89,7 +98,7 @@ export type VolumeNote =
   | { readonly kind: 'alive' }
   | { readonly kind: 'held' }
   | { readonly kind: 'release' }
-  /** The copy has all changes before `sinceMs` on the sender's clock; 0: the receiver knows nothing about the copy. */
+  /** The receiver is ready. Its copy has all changes before `sinceMs` on the sender's clock; 0 if it does not know what the copy has. */
   | { readonly kind: 'ready'; readonly sinceMs: number }
   | ({ readonly kind: 'changes' } & Changes)
   | ({ readonly kind: 'progress' } & Progress)
@@ -106,7 +115,7 @@ export interface Changes {
   readonly blocksFormat?: number
   /** the `sinceMs` of the next transfer */
   readonly untilMs: number
-  /** the lineage of the copy; only set while the volume is held */
+  /** the lineage that the copy gets; only set while a `hold` command keeps the volume unchanged */
   readonly lineage?: Lineage | undefined
 }
 
@@ -125,7 +134,7 @@ export interface Inventory {
   /** rsync's version */
   readonly rsync: string
   readonly hasReflinks: boolean
-  /** see `Changes.blocksFormat`; absent from an older node */
+  /** whether the node can compare large files block by block (see `Changes.blocksFormat`); absent from an older node */
   readonly comparesBlocks?: boolean
   readonly freeBytes: number
 }
@@ -136,7 +145,7 @@ export interface FoundVolume extends RequiredVolume {
   readonly isEmpty: boolean
   /** -1 if unknown */
   readonly sizeBytes: number
-  /** undefined if the node's swarmd is too old, or the volume is not a plain directory */
+  /** the lineage on the node's disk; undefined if the node's swarmd is too old, or if the volume is not a plain directory */
   readonly lineage?: Lineage | undefined
   /** size of the recently changed files, which a copy must read while writers are paused; undefined if not measured */
   readonly busyBytes?: number | undefined
@@ -145,11 +154,11 @@ export interface FoundVolume extends RequiredVolume {
 export interface FoundCopies {
   readonly id: string
   readonly generations: readonly number[]
-  /** one for each generation; an older swarmd sends none */
+  /** the time and lineage of each generation of the copies; an older swarmd sends none */
   readonly details?: readonly { readonly takenAt: string; readonly lineage?: Lineage | undefined }[] | undefined
 }
 
-/** Name suffix of a kept volume that was created from a copy. */
+/** The suffix in the name of a kept volume (see KEPT_LABEL) that was created from a copy. */
 export const KEPT_COPY_SUFFIX = '-copy'
 
 /** The name for replaced data, such as `shop_data.lost-20260301-120000`. */

@@ -11,7 +11,7 @@ export interface VolumeJson {
   readonly State: 'in use' | 'idle' | 'unused' | 'kept' | 'moving' | 'missing' | 'unreachable' | 'diverged'
   /** `service.slot` */
   readonly Slots: readonly string[]
-  /** empty if no task is known to have used the volume */
+  /** when a task last used the volume; empty if no task is known to have used it */
   readonly UsedAt: string
   /** -1 if unknown */
   readonly SizeBytes: number
@@ -29,7 +29,7 @@ export interface VolumeJson {
     readonly Node: string
     readonly Phase: string
     readonly Cause: string
-    /** why the tasks may not work on that node */
+    /** a warning that says why the volume's tasks may not work on the target node */
     readonly Warning?: string
   }
   readonly Transfer?: TransferJson
@@ -38,9 +38,9 @@ export interface VolumeJson {
   readonly Recovery?: { readonly From: string; readonly TakenAt: string; readonly LostAt: string; readonly At: string }
   /** when a writer last used the volume, as its node reports; absent if unknown */
   readonly WrittenAt?: string
-  /** `node/name` of the data that has diverged from this volume */
+  /** other volumes, each as `node/name`, whose data has diverged from this volume's data */
   readonly DivergedFrom?: readonly string[]
-  /** `Node`: where the attempt failed, or empty if no attempt was possible; absent under an older leader */
+  /** The last failed action. `Node` is the node on which it failed, or empty if no attempt was possible. An older leader omits `Node`. */
   readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string; readonly Node?: string }
 }
 
@@ -71,11 +71,11 @@ export interface VolumeCheckJson {
 export interface VolumePruneJson {
   readonly Deleted: readonly string[]
   readonly Errors: readonly string[]
-  /** the kept volumes that were not deleted, because no volume on a reachable node contains all their writes */
+  /** the kept volumes (see KEPT_LABEL) that were not deleted, because no volume on a reachable node contains all their writes */
   readonly Spared?: readonly string[]
 }
 
-/** Each entry is `node/name`. */
+/** The answer of `volume use`: the volumes that are now the valid data, and those that they replace. Each entry is `node/name`. */
 export interface VolumeUseJson {
   readonly Used: readonly string[]
   readonly Replaced: readonly string[]
@@ -84,7 +84,7 @@ export interface VolumeUseJson {
 /** The body of `POST /swarmd/volume-claims`. */
 export interface VolumeClaimJson {
   readonly Name?: string
-  /** a host name; the node may join later */
+  /** the host name of the volume's node, which need not have joined the cluster yet */
   readonly Node?: string
   readonly Slots?: readonly { readonly Service?: string; readonly Slot?: number }[]
 }

@@ -17,7 +17,7 @@ export const WRITERS_LABEL = VOLUME.writers.label
 export const KEPT_LABEL = 'io.swarmctl.kept-from'
 
 const LEAST_MAX_AGE_MS = 900_000
-/** By default, a copy may miss two refreshes and still be used for a failover. */
+/** By default, a copy may be three refresh intervals old, so it can miss two refreshes and still be used for a failover. */
 const PERIODS_OF_MAX_AGE = 3
 
 export interface CopySettings {
@@ -26,7 +26,7 @@ export interface CopySettings {
   /** a shell command; empty: none */
   readonly hook: string
   readonly maxPauseMs: number
-  /** Infinity: never */
+  /** how long to wait for a lost node before a copy replaces its volume; Infinity: there is no automatic failover */
   readonly waitMs: number
   readonly maxAgeMs: number
   readonly hasOneWriter: boolean

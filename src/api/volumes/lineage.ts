@@ -1,11 +1,12 @@
-// A lineage records the ancestry of a volume's data. A node stores one beside each volume, copy and kept volume. The store is only an index
-// of them, because after a restore it can be older than the disks. Comparing two lineages needs no clock.
+// A lineage records the ancestry of a volume's data. A node stores one beside each volume, each copy, and each kept volume, which preserves
+// replaced data under another name. The store is only an index of the lineages, because after a restore it can be older than the disks.
+// Comparing two lineages needs no clock.
 
 import { createHash } from 'node:crypto'
 import { parseTime } from '../../lib/time/clock.ts'
 import { inItsSlot, type StandsFor } from '../hooks/step-job.ts'
 
-/** Ancestors that a lineage remembers. Data whose common ancestor is older counts as diverged, which is the safe answer. */
+/** The most ancestors that a lineage lists. Two volumes whose common ancestor is older count as diverged, which is the safe answer. */
 const MAX_PAST = 32
 const MAX_WRITERS = 16
 export const MAX_HOLDERS = 16
@@ -14,9 +15,12 @@ const MAX_TEXT = 255
 const STATE_EVERY_MS = 60_000
 
 export interface Lineage {
-  /** the same in all data that descends from one volume */
+  /** an id that is the same in all data that descends from one volume */
   readonly line: string
-  /** A new branch starts when data becomes a volume (by a move, recovery, archive or user's choice), and when kept data changes. */
+  /**
+   * The id of the data's branch. A new branch starts when data becomes a volume (by a move, a recovery, an archive or a user's choice), and
+   * when somebody changes a kept volume (see KEPT_LABEL).
+   */
   readonly branch: string
   /** Increases whenever the data may have changed. 0: the branch still has only its initial data. */
   readonly state: number
@@ -26,7 +30,10 @@ export interface Lineage {
   readonly past: readonly PastBranch[]
   /** the volume's name; a copy or a kept volume is stored under a different name */
   readonly name: string
-  /** The lineage is valid only for a volume with this stamp, because an older swarmd replaces data without updating the lineage. */
+  /**
+   * The stamp (`VolumeRecord.stamp`) of the volume that the lineage describes. The lineage is invalid for a volume with another stamp,
+   * because an older swarmd replaces data without updating the lineage.
+   */
   readonly stamp: string
   /** the slots that wrote most recently, the latest first */
   readonly writers: readonly { readonly service: string; readonly slot: number }[]
@@ -34,7 +41,7 @@ export interface Lineage {
   readonly writtenAt: string
   /** when the data was last copied or installed (RFC 3339, the node's clock); empty: never */
   readonly stillAt: string
-  /** ids of the nodes with copies, on which a later branch may have begun */
+  /** ids of the nodes that have copies of this data; a later branch may have begun from any of these copies */
   readonly holders: readonly string[]
   /** the last `Cluster.history.id` under which this branch was the valid one */
   readonly history: string
@@ -42,9 +49,9 @@ export interface Lineage {
 
 export interface PastBranch {
   readonly branch: string
-  /** the data contains that branch's writes up to this state; -1: none of them */
+  /** the data contains the writes of this past branch up to this state; -1: it contains none of them */
   readonly state: number
-  /** that branch's known `grants` when it was replaced; -1: it was not replaced */
+  /** the `grants` that this past branch was known to have when it was replaced; -1 if it was not replaced */
   readonly grants: number
 }
 
@@ -55,12 +62,15 @@ export function firstLineage(name: string, stamp: string): Lineage {
   return { line: branch, branch, state: 1, grants: 0, name, stamp, ...unknown }
 }
 
-/** Includes a hash of the name, because volumes that moved together have the same stamp. */
+/** The id of a new branch. It includes a hash of the volume's name, because volumes that moved together have the same stamp. */
 export function branchOf(name: string, stamp: string): string {
   return `${stamp}-${createHash('sha256').update(name).digest('hex').slice(0, 8)}`
 }
 
-/** Records a grant before a task's container starts. A global task is not listed in `writers`: the scheduler did not choose its node. */
+/**
+ * The lineage after a task has been given write access, which is recorded before its container starts. A task of a global service is not
+ * added to `writers`, because the scheduler did not choose its node.
+ */
 export function granted(
   lineage: Lineage,
   task: {
@@ -78,8 +88,9 @@ export function granted(
 }
 
 /**
- * The lineage after a survey has found a running writer. A new state lets the cluster detect a disk that is later reverted. Under a new
- * `Cluster.history`, the writer counts as a new grant, so its writes are no longer treated as those of a partitioned node.
+ * The lineage after the node, while listing its volumes, has found a container writing to this one. The state is increased, so that the
+ * cluster can detect it if the disk is later reverted. If `history` is new, as after a restore, `grants` is increased too, so that the
+ * writes no longer count as those of a partitioned node.
  */
 export function confirmed(lineage: Lineage, history: string, at: string): Lineage {
   if (lineage.history !== history && history !== '')
@@ -93,8 +104,9 @@ export function changed(lineage: Lineage): Lineage {
 }
 
 /**
- * Starts a new branch before kept data changes. A kept copy shares the branch of its original, but states are comparable only while a
- * single disk increments them. The new branch replaces nothing that the old one did not.
+ * The lineage of a kept volume (see KEPT_LABEL) whose data is about to change. It needs its own branch: so far it may share the branch of
+ * its original, and the states of a branch are comparable only while a single disk increases them. The new branch replaces only the
+ * branches that the old one replaced.
  */
 export function branchedOff(kept: Lineage): Lineage {
   const branch = `${kept.stamp}-kept`
@@ -104,9 +116,9 @@ export function branchedOff(kept: Lineage): Lineage {
 }
 
 /**
- * The lineages of the copy and of the volume, when the volume is held for a copy. Each copy gets a new state, because programs outside the
- * cluster may have written since the last copy.
- * @param isWritten whether a writer continues after the copy
+ * Returns the lineages for a new copy (`copy`) and for the volume that is being copied (`own`). Each copy gets a new state, because
+ * programs outside the cluster may have written since the last copy.
+ * @param isWritten whether a container continues to write to the volume after the copy
  */
 export function captured(
   lineage: Lineage,
@@ -187,7 +199,7 @@ export function covers(newer: Lineage | undefined, older: Lineage | undefined): 
   return !newer || !older || contains(newer, older)
 }
 
-/** The generations before `keep` whose writes a remaining generation also has, so that the next copy may overwrite them. */
+/** The generations of copies that the next copy may overwrite: those below `keep` whose writes are all in a generation from `keep` on. */
 export function reusableGenerations(copies: ReadonlyMap<number, Lineage | undefined>, keep: number): readonly number[] {
   const staying = [...copies].filter(([generation]) => generation >= keep)
   return [...copies]

@@ -15,26 +15,35 @@ export interface VolumeRecord {
   readonly stamp: string
   /** Only while the volume is missing: true if its node has different or older data under the same name. */
   readonly isReplaced?: boolean | undefined
-  /** With `isReplaced`: the lineage of that other data, if any. That data gets its own record when this record leaves the node. */
+  /**
+   * Only with `isReplaced`: the lineage of the other data under the volume's name, if that data has one. The other data gets a record of
+   * its own when this record moves to another node.
+   */
   readonly replacement?: Lineage | undefined
-  /** as the node has last reported it; undefined if the node's swarmd is too old */
+  /** the volume's lineage as its node has last reported it; undefined if the node's swarmd is too old */
   readonly lineage?: Lineage | undefined
   /**
-   * Set while `nodeId` is not a node of the cluster. `node`: `nodeId` is the host name of a node that an import expects. `copies`: the
-   * volume's node is unknown, and only copies, if anything, were found.
+   * Set while `nodeId` is not a node of the cluster. With `node`, an import expects a node to join, and `nodeId` holds its host name. With
+   * `copies`, the volume's node is unknown, and at most copies of the volume have been found.
    */
   readonly awaits?: 'node' | 'copies' | undefined
-  /** The data was unknown to the restored store, and no slot has claimed it since. */
+  /** Set if the volume was found on a node after a restore, the restored store did not know it, and no slot has claimed it since. */
   readonly isUnexplained?: boolean | undefined
-  /** ids of nodes that held copies of the data that this volume replaced, and that had not reported since a restore */
+  /**
+   * Ids of the nodes that held copies of the data that this volume replaced, and that had not yet reported their volumes after a restore.
+   * Another branch may have begun from one of those copies.
+   */
   readonly formerHolders?: readonly string[] | undefined
-  /** `node/name` of the data that has diverged from this volume */
+  /** other volumes, each as `node/name`, whose data has diverged from this volume's data */
   readonly rivals?: readonly string[] | undefined
   /** the slots that have a claim on this volume */
   readonly slots: readonly VolumeSlot[]
-  /** The global service that wrote to the volume after the last slot did. It has no claim, and is not listed in the lineage. */
+  /**
+   * A global service that has written to the volume more recently than any slot. Such a service has no claim on the volume, and is not
+   * among the lineage's `writers`.
+   */
   readonly guest?: Pick<VolumeSlot, 'service' | 'stack'> | undefined
-  /** RFC 3339; empty if no task is known to have used the volume */
+  /** when a task last used the volume (RFC 3339); empty if no task is known to have used it */
   readonly usedAt: string
   /** -1 if unknown */
   readonly sizeBytes: number
@@ -54,7 +63,7 @@ export interface VolumeRecord {
  */
 export type VolumeStorage = 'plain' | 'fixed' | 'shared'
 
-/** The service is identified by name, so that a stack that is removed and deployed again finds its data. */
+/** A slot's claim on a volume. The service is identified by name, so that a stack that is removed and deployed again finds its data. */
 export interface VolumeSlot {
   readonly service: string
   readonly serviceId: string
@@ -83,7 +92,7 @@ export interface LeftVolume {
 }
 
 export interface VolumeMove {
-  /** the same in all volumes that move together */
+  /** the id of the move, which is the same in all volumes that move together */
   readonly id: string
   readonly toNodeId: string
   /** With `failover` (automatic) and `recovery` (by hand), the data comes from a copy and not from the volume. */
@@ -119,11 +128,11 @@ export interface VolumeProblem {
 export interface RequiredVolume {
   readonly name: string
   readonly stamp: string
-  /** the state that the volume is known to have reached */
+  /** the branch and state that the volume's lineage is known to have reached */
   readonly reached?: Pick<Lineage, 'branch' | 'state'>
 }
 
-/** A node cannot always read or write a stamp, so an empty one matches any other. */
+/** Whether two stamps may belong to the same volume. A node cannot always read or write a stamp, so an empty stamp matches any other. */
 export function stampsMatch(one: string, other: string): boolean {
   return one === '' || other === '' || one === other
 }
