@@ -34,7 +34,7 @@ export interface CurrentNetwork extends WantedNetwork {
 export interface CurrentPayload extends Omit<WantedPayload, 'Digest'> {
   readonly ID: string
   readonly Version: number
-  /** undefined if the daemon does not reveal the contents */
+  /** the hash of the contents, as in `WantedPayload.Digest`; undefined if the daemon does not reveal the contents */
   readonly Digest: string | undefined
   /** An HTTP route uses the object. Routes always use the newest version, so a stack cannot return to an older version. */
   readonly isRouted?: boolean
@@ -50,7 +50,7 @@ export interface CurrentService {
 
 export interface CurrentStack {
   readonly networks: readonly CurrentNetwork[]
-  /** Secrets and configs of the stack. Also others, if they have a wanted name or a wanted service uses them. */
+  /** The stack's secrets and configs, and also those outside the stack that have a wanted name or that a wanted service uses. */
   readonly secrets: readonly CurrentPayload[]
   readonly configs: readonly CurrentPayload[]
   /** services of the stack */

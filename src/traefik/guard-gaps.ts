@@ -1,4 +1,5 @@
-// Finds routes that are less protected than a service's author expects, because a guard (access check) of one service misses another.
+// Finds routes that are less protected than their author expects, because an access check (guard) in the labels of one service does not
+// apply to the routes of another service.
 
 import { checksClient, type Route, routeUrl } from '../api/routes/route.ts'
 import { groupBy } from '../lib/collections/group-by.ts'
@@ -27,7 +28,10 @@ export function guardGaps(all: readonly NamedRoute[]): readonly GuardGap[] {
   })
 }
 
-/** Warns while the canary still has a main service, because nothing records later that it once had one. */
+/**
+ * Compares the guards of a canary, which is a route with a weight, with those of the main service on the same path. The warning about a
+ * guard that the canary lacks must come while the main service exists, because nothing records its guards once it is removed.
+ */
 function canaryGaps(canary: NamedRoute, ofHost: readonly NamedRoute[]): readonly GuardGap[] {
   if (canary.route.steps.some(({ kind }) => kind === 'redirect')) return []
   const url = routeUrl(canary.route)
@@ -60,7 +64,10 @@ function guardsOf({ route }: NamedRoute): readonly string[] {
   return [...new Set(kinds)]
 }
 
-/** Traefik compares priorities across hosts. Our proxy tries exact names first, so that no service can take over another's host. */
+/**
+ * Finds the routes of single hosts that the guarded wildcard route `wide` would outrank in Traefik, but does not protect here. Traefik
+ * compares priorities across hosts. Our proxy tries exact host names first, so that no service can take over another's host.
+ */
 function hostGaps(wide: NamedRoute, byHost: ReadonlyMap<string, readonly NamedRoute[]>): readonly GuardGap[] {
   const { scheme, path, priority, match } = wide.route
   // Only our own labels use `folder`, and for them an exact host name takes precedence by design.
@@ -79,7 +86,10 @@ function hostGaps(wide: NamedRoute, byHost: ReadonlyMap<string, readonly NamedRo
   return [{ routes: [wide, ...missed], text }]
 }
 
-/** Evaluating a user's regular expression could stall a manager, so only the literal domain at its end is compared. */
+/**
+ * Returns a test of whether the route may match a host other than its own. Of a host's regular expression, only the literal domain at the
+ * end is compared, because evaluating a user's expression could stall a manager.
+ */
 function hostTest({ host: outer, when = [] }: Route): (host: string) => boolean {
   const domains = when.flatMap((condition) => {
     if (condition.kind !== 'host' || condition.regex.includes('|')) return []

@@ -29,7 +29,10 @@ function traefikTypo(label: string): readonly string[] {
   return [`label ${label} has no effect: did you mean traefik${rest}?${open}`]
 }
 
-/** The proxy reads only service labels, but `labels:` in a stack file sets container labels. */
+/**
+ * Warns about route labels that are set on the containers. The proxy reads only service labels, but `labels:` in a stack file sets
+ * container labels.
+ */
 export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, readsTraefik: boolean): readonly string[] {
   const isOurs = (label: string): boolean => isRouteOption(`${label}.`)
   const misplaced = Object.keys(TaskTemplate?.ContainerSpec?.Labels ?? {})
@@ -43,7 +46,10 @@ export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, read
   return [isOpen ? `${text}. ${ROUTES_ARE_OPEN}` : text]
 }
 
-/** @param ports the ports that the container is known to have */
+/**
+ * Warns if the route's port looks like the proxy's port instead of the container's, or does not fit the protocol.
+ * @param ports the ports that the container is known to have
+ */
 export function portMistakes(route: Route, ports: readonly number[]): readonly string[] {
   const { port, options } = route
   const taken = `${routeUrl(route)} leads to port ${port} of the container`

@@ -6,7 +6,10 @@ import type { ContainerSpec } from '../api/spec.ts'
 
 const OPTIONS = { forwardedHeaders: PROXY.trustedProxies.label, proxyProtocol: PROXY.proxyProtocolFrom.label } as const
 
-/** Returns advice for users. Our settings apply to both HTTP and HTTPS, so they get the ranges of all entry points. */
+/**
+ * Returns advice on which cluster settings replace Traefik's flags. These settings apply to both HTTP and HTTPS, so the advice combines the
+ * address ranges of all of Traefik's entry points.
+ */
 export function traefikFrontAdvice({ Command = [], Args = [], Env = [] }: ContainerSpec): readonly string[] {
   const words = [
     ...Command,

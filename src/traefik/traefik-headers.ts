@@ -23,7 +23,10 @@ const SWITCHED_HEADERS = {
   browserxssfilter: { name: 'X-Xss-Protection', value: '1; mode=block' },
 } as const
 
-/** @throws {ValueError} only for options that affect the request. An invalid response header stays in `options.unread`. */
+/**
+ * Translates the options of a `headers` middleware into route steps. An invalid response header is skipped, and stays in `options.unread`.
+ * @throws {ValueError} only for invalid options that affect the request
+ */
 export function headerSteps(options: TraefikOptions, scheme: Route['scheme']): readonly Step<never>[] {
   const isDevelopment = options.isOn('isdevelopment')
   const hosts = options.optional('allowedhosts', (text) => itemsOf(text).map(allowedHostOf))

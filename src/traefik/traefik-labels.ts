@@ -141,7 +141,10 @@ function mayGuard(router: Fields, { middleware }: Pick<Reading, 'middleware'>): 
   )
 }
 
-/** The proxy tries an exact host's routes first, whatever their priority. So guarded wildcard routes are copied to hosts they outrank. */
+/**
+ * Returns copies of the wildcard routes that restrict access, one for each host that has a route with a lower priority. Without the copy,
+ * that route would bypass the restriction, because the proxy tries the routes of an exact host first, whatever their priority.
+ */
 function guardsOfWiderHosts(routes: readonly Route[]): readonly Route[] {
   return routes
     .filter(
@@ -179,7 +182,8 @@ function routesOf(name: string, router: Fields, reading: Reading): readonly Rout
       reading.problems.add(
         `router ${name} serves HTTPS only for hosts that another route names, because it has no certificate`,
       )
-    // A catch-all redirect to HTTPS gets the lowest priority: it would hide the other routes without a host, which have no certificate.
+    // A catch-all redirect to HTTPS gets the lowest priority. Otherwise it would hide the other routes that name no host, and these cannot
+    // be reached over HTTPS, because they have no certificate.
     return routes.map((route) => (isFallback(route) ? { ...route, priority: 0 } : route))
   })
 }
@@ -235,9 +239,10 @@ function handlingOf(
   }
 }
 
-// A task trusts the header in which an authentication step passes the user's name, regardless of the request's route.
+// An authentication step passes the user's name to the task in a header. The task trusts that header on every route, so the routes without
+// this step must remove it.
 
-/** These headers are never removed, because a client may send its own credentials on a route without authentication. */
+/** These headers are never removed from a request, because a client may send its own credentials on a route without authentication. */
 const CREDENTIALS: readonly string[] = ['Authorization', 'Cookie']
 
 /** Makes each route remove the identity headers that only the service's other routes set, so that clients cannot forge them. */

@@ -25,7 +25,7 @@ export interface Middleware {
 
 const MAX_MIDDLEWARES = 32
 const MAX_REPLACEMENT = 256
-/** A route answers 503 if one of these labels is not translated. */
+/** Matches the middleware labels that may restrict access. A route answers 503 if such a label cannot be translated. */
 const GUARDING =
   /^(basicauth(?!\.(realm|usersfile)$)|digestauth|forwardauth|ip(allow|white)list|chain|plugin|headers\.(?!ssl)\w*(host|request))/
 

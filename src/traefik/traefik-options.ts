@@ -27,7 +27,7 @@ export class TraefikOptions {
     return [...this.#unread.keys()]
   }
 
-  /** undefined if the option is missing or empty. An option that `parse` refuses stays unread. */
+  /** Parses an option and marks it as read; undefined if the option is missing or empty. If `parse` throws, the option stays unread. */
   optional<T>(option: string, parse: (text: string) => T): T | undefined {
     const field = option ? `${this.#type}.${option}` : this.#type
     const text = this.#unread.get(field)
@@ -60,7 +60,7 @@ export class TraefikOptions {
     return this.unread.flatMap((field) => (field.startsWith(prefix) ? [field.slice(prefix.length)] : []))
   }
 
-  /** Marks options as read that have no visible effect on a client or a task. */
+  /** Marks the options as read without translating them. Use it for options that have no visible effect on a client or a task. */
   skip(...options: readonly string[]): void {
     for (const option of options) this.optional(option, String)
   }

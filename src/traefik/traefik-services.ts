@@ -24,7 +24,10 @@ export function traefikService(
   }
 }
 
-/** undefined if the labels set no attribute. An invalid attribute is ignored, as a browser would do. */
+/**
+ * The attributes of the sticky cookie, as in a Set-Cookie header; undefined if the labels set none. An invalid attribute is left out, as a
+ * browser would ignore it too.
+ */
 function cookieAttributes(option: (key: string) => string | undefined): string | undefined {
   if (!['path', 'domain', 'maxage', 'httponly', 'secure', 'samesite'].some(option)) return undefined
   const valid = (key: string, write: (text: string) => string): readonly string[] => {

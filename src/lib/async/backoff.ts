@@ -10,7 +10,7 @@ export interface Backoff {
   readonly growth?: number
 }
 
-/** @param retries how many delays came before this one */
+/** The delay before the next attempt. `retries` is the number of delays that came before this one. */
 export function backoffMs({ first, max, growth = 2 }: Backoff, retries: number): number {
   return Math.min(max, first * growth ** retries)
 }

@@ -5,7 +5,7 @@ import { type Clock, sleep } from '../time/clock.ts'
 export interface PollOptions {
   /** the pause between two checks */
   readonly everyMs: number
-  /** no limit by default */
+  /** the time limit for the whole wait; there is none by default */
   readonly withinMs?: number
   readonly signal?: AbortSignal
 }

@@ -3,13 +3,13 @@
 interface Visit<T> {
   readonly vertex: T
   readonly edges: Iterator<T>
-  /** the position in the list of vertices that have no group yet */
+  /** the vertex's position on the stack of vertices that are not yet assigned to a component */
   readonly position: number
-  /** the lowest such position that can be reached from here */
+  /** the lowest `position` of any vertex on that stack that can be reached from this vertex */
   lowest: number
 }
 
-/** Maps each vertex to the vertices that it reaches and that reach it. Vertices of one group share the same array. */
+/** Maps each vertex to its strongly connected component: the vertices that it reaches and that reach it. They all share one array. */
 export function strongComponents<T>(
   vertices: Iterable<T>,
   next: (vertex: T) => Iterable<T>,

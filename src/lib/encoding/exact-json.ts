@@ -100,7 +100,10 @@ export function numberWithin(value: bigint): number {
   return value < 0n ? -kept : kept
 }
 
-/** Fast path for texts whose only long integer is exact, such as the certificate lifetime in nanoseconds in each `/info` response. */
+/**
+ * Whether JSON.parse might round an integer in the text. It is false if the only long integer is exact as a number. That case is frequent:
+ * each `/info` response contains the certificate lifetime in nanoseconds.
+ */
 function mayLoseDigits(text: string): boolean {
   const first = LONG_INTEGER.exec(text)
   return first !== null && (!isExact(first[0]) || LONG_INTEGER.test(text.slice(first.index + first[0].length)))

@@ -4,7 +4,10 @@ import { CodedError } from '../errors.ts'
 
 const [QUOTE, BACKSLASH, OPEN, CLOSE, END] = Buffer.from('"\\{}]')
 
-/** @throws {SyntaxError}; {CodedError} MALFORMED if the array does not end */
+/**
+ * @throws {SyntaxError} if an item is not valid JSON
+ * @throws {CodedError} MALFORMED if the input ends before the array does
+ */
 export async function* jsonItems(chunks: AsyncIterable<Buffer>): AsyncIterable<unknown> {
   let begun: Buffer[] = []
   let [depth, isInString, isEscaped] = [0, false, false]

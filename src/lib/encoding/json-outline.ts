@@ -2,15 +2,15 @@
 
 export interface JsonOutline {
   readonly depth: number
-  /** objects and arrays */
+  /** the number of objects and arrays */
   readonly collections: number
-  /** the entries of all objects and arrays */
+  /** the total number of entries in all objects and arrays */
   readonly values: number
   /** the length of the longest number */
   readonly longestNumber: number
 }
 
-/** @param onNumber gets the position of each number, and the position after it */
+/** Measures a JSON text. `onNumber` is called for each number in the text, with the offsets of its start and its end. */
 export function outlineJson(text: string, onNumber: (start: number, end: number) => void = () => {}): JsonOutline {
   const outline = { depth: 0, collections: 0, values: 0, longestNumber: 0 }
   let depth = 0

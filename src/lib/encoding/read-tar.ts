@@ -35,7 +35,10 @@ export interface StreamedEntry {
   readonly body: AsyncIterable<Buffer>
 }
 
-/** @throws {Error} if the archive is damaged, or the error of `archive`; a `body` that is being read throws it too */
+/**
+ * Reads the entries of an archive from a stream.
+ * @throws {Error} if the archive is damaged or its stream fails; an entry's `body` that is being read throws the same error
+ */
 export async function* tarEntries(archive: AsyncIterable<Uint8Array>): AsyncIterable<StreamedEntry> {
   const [entries, found] = [extract(), new PassThrough({ objectMode: true })]
   let body: PassThrough | undefined

@@ -1,6 +1,6 @@
 // Parses untrusted text that may not be JSON.
 
-/** undefined if the text is not JSON */
+/** Parses the text; undefined if it is not JSON. */
 export function tryJson(text: string): unknown {
   try {
     return JSON.parse(text)

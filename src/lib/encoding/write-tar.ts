@@ -23,7 +23,10 @@ export function tarOf(files: readonly TarFile[], wallMs: number): Buffer {
   return archive.read() as Buffer
 }
 
-/** Reads files only as fast as the archive is read. @throws the errors of `files`; an Error if a file does not match its `sizeBytes` */
+/**
+ * Produces a tar archive as a stream. It reads `files` only as fast as the caller reads the archive.
+ * @throws the errors of `files`, or an Error if a file's size differs from its `sizeBytes`
+ */
 export async function* tarStream(
   files: AsyncIterable<StreamedFile | TarFile> | Iterable<StreamedFile | TarFile>,
   wallMs: number,

@@ -32,7 +32,10 @@ export async function readStreamStart(stream: AsyncIterable<unknown>, maxBytes: 
   return Buffer.concat(chunks).subarray(0, maxBytes)
 }
 
-/** Returns the first `maxBytes` of a file. @throws Node's errors */
+/**
+ * Returns the first `maxBytes` of a file.
+ * @throws Node's errors if the file cannot be read
+ */
 export function readFileStart(path: string, maxBytes: number): Buffer {
   const file = openSync(path, 'r')
   try {

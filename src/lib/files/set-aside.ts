@@ -25,7 +25,10 @@ export async function setAside(paths: readonly string[], wallMs: number): Promis
   return folder
 }
 
-/** The current locations of files that were set aside from these paths, the newest first. @param paths files of one directory */
+/**
+ * Finds the files that `setAside` has moved away from `paths`, and returns their current locations, the newest first.
+ * @param paths the original paths, which must all be in the same directory
+ */
 export async function findSetAside(paths: readonly [string, ...string[]]): Promise<readonly string[]> {
   const parent = dirname(paths[0])
   return (await namesIn(parent))

@@ -16,7 +16,7 @@ const NANOSECONDS: Readonly<Record<string, bigint>> = {
   d: 86_400_000_000_000n,
   w: 604_800_000_000_000n,
 }
-/** Digits of a number, and the largest exponent. Converting millions of digits would take seconds. */
+/** The limit for the number of digits in a number, and for its exponent. Converting millions of digits would take seconds. */
 const LONGEST_NUMBER = 100
 const MAX_INT64 = 2n ** 63n - 1n
 
@@ -105,7 +105,10 @@ const BINARY_SUFFIXES: Readonly<Record<string, number>> = {
   p: 1024 ** 5,
 }
 
-/** Parses "64m", "1.5g", "512KiB" or "100" into bytes. @throws {ValueError} with Docker's text */
+/**
+ * Parses "64m", "1.5g", "512KiB" or "100" into bytes.
+ * @throws {ValueError} with Docker's text
+ */
 export function parseBytes(text: string): number {
   let end = text.length - 1
   while (end >= 0 && !'0123456789. '.includes(text[end]!)) end--

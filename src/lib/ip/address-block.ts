@@ -4,8 +4,8 @@
 import { addressCount, type Cidr, widthOf } from './cidr.ts'
 
 /**
- * Default size of a block: 8 bits, which are 256 addresses. Large subnets have larger blocks, but room for at least
- * 4,096 of them. Small subnets have smaller blocks.
+ * By default, a block has 8 bits, which are 256 addresses. In a large subnet, blocks are larger, as long as the subnet still has room for
+ * 4,096 blocks. In a small subnet, blocks are smaller.
  */
 const BLOCK_BITS = 8
 const NODE_NUMBER_BITS = 12

@@ -8,7 +8,9 @@ interface Branch<T> {
   readonly holders: readonly T[]
   readonly low: Branch<T> | undefined
   readonly high: Branch<T> | undefined
-  /** prefix length of the largest free subnet in the branch, minus the branch's own; Infinity if no subnet is free */
+  /**
+   * How many bits longer the prefix of the largest free subnet in this branch is than the branch's own prefix; Infinity if none is free.
+   */
   readonly freeBelow: number
 }
 
@@ -32,7 +34,9 @@ export class CidrTree<T> {
     this.#roots[cidr.family] = changed(this.#roots[cidr.family], pathOf(cidr), without)
   }
 
-  /** The holders of the subnets that contain `cidr`, the widest first, and then those within it, by address. */
+  /**
+   * The holders of all subnets that overlap with `cidr`: first of those that contain it, widest first, then of those inside it, by address.
+   */
   overlapping(cidr: Cidr): readonly T[] {
     const found: T[] = []
     let branch = this.#roots[cidr.family]
@@ -82,7 +86,10 @@ function collect<T>(branch: Branch<T> | undefined, found: T[]): void {
   collect(branch.high, found)
 }
 
-/** @param branches each tree's branch for the subnet `within` */
+/**
+ * The lowest subnet with this prefix length inside `within` that is free in all trees.
+ * @param branches the branch for `within` of each tree that has one
+ */
 function firstFree(branches: readonly Branch<unknown>[], within: Cidr, prefix: number): Cidr | undefined {
   if (branches.length === 0) return { ...within, prefix }
   if (branches.some(({ freeBelow }) => within.prefix + freeBelow > prefix)) return undefined

@@ -11,7 +11,7 @@ import type { SyncedPosition } from './level-mark.ts'
 import { blockVersions, checkLevelTable, dataBlocks } from './level-table.ts'
 
 /**
- * Accepts a new directory, and one whose last write was interrupted.
+ * Checks the files of a LevelDB directory for damage. A new directory passes, and so does one whose last write was interrupted.
  * @throws {CodedError} LEVEL_DAMAGED, whose message names the file
  */
 export async function checkLevelDirectory(directory: string, synced: SyncedPosition | undefined): Promise<void> {

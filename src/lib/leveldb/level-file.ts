@@ -29,7 +29,10 @@ export interface LevelFileOptions {
   readonly directory: string
   readonly compression: boolean
   readonly fullDisk: FullDiskPolicy | undefined
-  /** Identifies whose sync mark (level-mark.ts) is valid. Needed if an older version may replace the directory but not the mark. */
+  /**
+   * A name that is written into the sync mark (level-mark.ts); a mark with another name is ignored. It is needed if an older version may
+   * replace the directory but leave the mark.
+   */
   readonly owner?: string
 }
 
@@ -51,7 +54,7 @@ export function isDiskFull(error: unknown): boolean {
   return false
 }
 
-/** Everything that belongs to a LevelDB directory. Move or delete it together. */
+/** The paths of a LevelDB directory and of its sync mark. Always move or delete them together. */
 export function levelPaths(directory: string): readonly string[] {
   return [directory, levelMarkPath(directory)]
 }
@@ -197,8 +200,8 @@ export class LevelFile {
 }
 
 /**
- * Level copies the options for each operation, and then adds the operation's fields. V8 would make a new hidden class for each added field
- * of each copy, so the options have these fields already.
+ * The options for writing a batch, with placeholder fields for speed. Level copies the options for each operation, and then adds the
+ * operation's fields. If these fields did not exist yet, V8 would create a new hidden class for each added field of each copy.
  */
 function batchOptions(sync: boolean): { readonly sync: boolean } {
   const options = { sync, type: '', key: '', value: undefined, keyEncoding: undefined, valueEncoding: undefined }

@@ -4,7 +4,7 @@
 import { LevelBytes, type LevelVersion, levelChecksum, malformedLevel } from './level-bytes.ts'
 
 export interface LevelLog {
-  /** all complete records, including those after a flaw */
+  /** all complete records, including those after a damaged part of the file */
   readonly records: readonly Buffer[]
   /** up to this offset, the file has only complete records */
   readonly wholeBytes: number
@@ -86,7 +86,10 @@ export function decodeManifest(records: readonly Buffer[]): LevelManifest {
   return { firstLog, tables }
 }
 
-/** The changes in one record of a write-ahead log. @throws {CodedError} LEVEL_MALFORMED */
+/**
+ * The changes in one record of a write-ahead log.
+ * @throws {CodedError} LEVEL_MALFORMED
+ */
 export function* batchVersions(record: Buffer): Iterable<LevelVersion> {
   const fields = new LevelBytes(record)
   for (let sequence = fields.take(12).readUIntLE(0, 6); fields.hasMore; sequence++) {
@@ -95,7 +98,7 @@ export function* batchVersions(record: Buffer): Iterable<LevelVersion> {
   }
 }
 
-/** undefined if there is no valid header at `at`, or the file ends before the fragment */
+/** The offset at which the fragment that begins at `at` ends; undefined if its header is invalid, or if the file ends too early. */
 function fragmentEnd(file: Buffer, at: number): number | undefined {
   const type = file[at + HEADER_BYTES - 1] ?? 0
   if (type < FRAGMENT.full || type > FRAGMENT.last) return undefined

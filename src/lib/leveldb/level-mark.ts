@@ -33,13 +33,13 @@ export class LevelMark {
   #file: FileHandle | undefined
   #last: SyncedPosition | undefined
 
-  /** @param owner a mark that another owner wrote is ignored; at most 64 characters */
+  /** @param owner a name of at most 64 characters that is written into the mark. A mark with another name is ignored. */
   constructor(directory: string, owner: string) {
     this.#directory = directory
     this.#owner = owner
   }
 
-  /** undefined if there is no valid mark, as in the data of versions that wrote none */
+  /** Reads the synced position from the mark; undefined if there is no valid mark, as in the data of older versions. */
   async read(): Promise<SyncedPosition | undefined> {
     const text = await readFile(levelMarkPath(this.#directory), 'latin1').catch(() => '')
     const [, log, sizeBytes, head] = text.split(' ')

@@ -16,7 +16,10 @@ export function checkLevelTable(file: Buffer): void {
   for (const list of listsOf(file)) for (const block of listed(file, checked(list))) checked(block)
 }
 
-/** The blocks with keys and values, without verifying their checksums. @throws {CodedError} LEVEL_MALFORMED */
+/**
+ * The table's blocks that contain keys and values. Their checksums are not verified.
+ * @throws {CodedError} LEVEL_MALFORMED
+ */
 export function dataBlocks(file: Buffer): Iterable<Buffer> {
   return listed(file, listsOf(file)[1])
 }

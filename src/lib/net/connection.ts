@@ -46,7 +46,7 @@ export interface Connection {
 
 /** Requests a connection only if the other node is the leader. A follower refuses it, unless it runs an older version. */
 export interface LeaderOnly {
-  /** Extends the dial's timeout once the other machine has accepted the TCP connection, because the leader may have a queue. */
+  /** A longer timeout that applies once the other machine has accepted the TCP connection, because a leader may queue its connections. */
   readonly timeoutMs: number
 }
 

@@ -8,7 +8,10 @@ export interface HttpAnswer {
   readonly body: string
 }
 
-/** Resolves when the response headers arrive; the caller must read or destroy the body. @throws Node's errors */
+/**
+ * Sends the request, and resolves when the response headers arrive. The caller must read or destroy the response's body.
+ * @throws Node's errors
+ */
 export function responseTo(request: ClientRequest, body?: string): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     request
@@ -26,7 +29,10 @@ export async function readAnswer(response: IncomingMessage, maxBytes: number): P
   return { status: response.statusCode ?? 0, headers: response.headers, body: body.toString('utf8') }
 }
 
-/** undefined if the body has more than `maxBytes`; the message is then destroyed. @throws Node's errors */
+/**
+ * Reads the whole body. If it has more than `maxBytes`, destroys the message and returns undefined.
+ * @throws Node's errors
+ */
 export async function bodyWithin(message: IncomingMessage, maxBytes: number): Promise<Buffer | undefined> {
   const chunks: Buffer[] = []
   let sizeBytes = 0

@@ -163,7 +163,8 @@ export class WsDialer implements Dialer {
       through?.destroy()
       throw error
     })
-    // The timeout restarts after the wait in the leader's queue, so that the leader's work on the TLS handshake is not wasted.
+    // A `leaderOnly` dial may have waited in the leader's queue, so it gets a fresh timeout for the upgrade. Giving up now would waste the
+    // work that the leader has spent on the TLS handshake.
     const leftMs = leaderOnly ? Math.max(timeoutMs, leaderOnly.timeoutMs) : deadlineMs - this.#clock.nowMs()
     return this.#upgrade(socket, peer, options, Math.max(leftMs, 0))
   }

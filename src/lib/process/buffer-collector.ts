@@ -4,7 +4,10 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** V8 lets a small heap grow by 8 MiB, and accounts for freed buffers only at the next collection, so two intervals must fit. */
+/**
+ * The bytes of garbage between two minor collections. Twice this amount must stay below 8 MiB: V8 lets a small heap grow by that much
+ * before a full collection, and it accounts for freed buffers only one collection later.
+ */
 const COLLECT_EVERY_BYTES = 3 * 1024 * 1024
 
 type Collect = (options: { readonly type: 'minor' }) => void
@@ -23,7 +26,7 @@ export class BufferCollector {
   }
 }
 
-/** The flag takes effect only in a new context. */
+/** Returns V8's function `gc`. It is taken from a new context, because `--expose-gc` has no effect on contexts that already exist. */
 function exposedCollector(): Collect {
   setFlagsFromString('--expose-gc')
   return runInNewContext('gc') as Collect

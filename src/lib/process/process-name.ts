@@ -15,7 +15,10 @@ export function nameThisProcess(name: string): void {
   }
 }
 
-/** The name of a process for a message. @param name the name that the kernel reports */
+/**
+ * The name of a process, for a message. If the kernel reports only Node's default name, the name of the executable is used instead.
+ * @param name the name that the kernel reports for the process
+ */
 export async function programName(name: string, pid: number): Promise<string> {
   return name === NAME_FROM_NODE ? basename(await readlink(`/proc/${pid}/exe`).catch(() => name)) : name
 }

@@ -5,10 +5,10 @@ const TELLING_LENGTH = 4
 const MASK = '***'
 
 export class SecretMask {
-  /** the longest first, because one may contain another */
+  /** the texts to redact, the longest first, because one text may contain another */
   readonly #hidden: readonly string[]
 
-  /** @param secrets each line is redacted separately, because a log may begin in the middle of a secret */
+  /** Each line of a secret is redacted separately, because a log may begin in the middle of a secret. */
   constructor(secrets: readonly string[]) {
     const lines = secrets.flatMap((secret) => secret.split('\n').map((line) => line.trim()))
     this.#hidden = [...new Set(lines)]

@@ -30,7 +30,10 @@ export class AwakeClock implements Clock {
   #pending = 0
   #nextLook: Timer | undefined
 
-  /** Returns `clock` itself if it is an AwakeClock, so that a process shares one instance. It then uses the shorter check interval. */
+  /**
+   * Wraps `clock` in an AwakeClock. If it is one already, it is returned itself, so that a process shares one instance. That instance then
+   * checks for stalls at its own interval or at `lookMs`, whichever is shorter.
+   */
   static of(clock: Clock, lookMs: number = LOOKS.close): AwakeClock {
     if (!(clock instanceof AwakeClock)) return new AwakeClock(clock, lookMs)
     if (lookMs < clock.#lookMs) clock.#lookCloser(lookMs)
@@ -114,8 +117,8 @@ export class AwakeClock implements Clock {
 }
 
 /**
- * The underlying clock, which includes stalls. Use it for limits that protect others from this process, such as a lease. Its timers cause
- * no stall checks, so it also suits periodic work that may run early.
+ * The underlying clock, which keeps running during stalls. Use it for limits that protect others from this process, such as a lease. Its
+ * timers do not trigger stall checks, so it also suits periodic work for which firing right after a stall does no harm.
  */
 export function realClock(clock: Clock): Clock {
   return clock instanceof AwakeClock ? clock.real : clock

@@ -2,14 +2,17 @@
 
 import { formatDuration } from '../go-text/fmt.ts'
 
-/** Longer than the pull of a large image, during which the cluster shows no change. */
+/** The timeout. It is longer than the pull of a large image, during which the cluster shows no change. */
 export const NO_PROGRESS_MS = 30 * 60_000
 
 export class NoProgressTimer {
   #state: string | undefined
   #sinceMs = 0
 
-  /** @param state a text that changes whenever there is progress @returns how long the state has been unchanged */
+  /**
+   * Returns how long `state` has been unchanged.
+   * @param state a text that changes whenever there is progress
+   */
   lastedMs(state: string, nowMs: number): number {
     if (state !== this.#state) this.#sinceMs = nowMs
     this.#state = state

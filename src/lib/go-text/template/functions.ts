@@ -14,7 +14,7 @@ export interface TemplateFunction {
   readonly parameters: readonly Parameter[] | undefined
   /** the type of further arguments, if there may be any number of them, like Go's `...string` */
   readonly more?: Parameter
-  /** How much longer than its arguments the result can be. The budget is checked before the call. */
+  /** How much longer than its arguments the result can be, so that the template's budget can be checked before the call. */
   readonly addedSize?: (args: readonly Value[]) => number
   readonly call: (args: readonly Value[]) => Value
 }

@@ -10,7 +10,7 @@ export const TEMPLATE_LIMITS = {
   work: 64 * 1024 * 1024,
 } as const
 
-/** Several templates can share one budget. */
+/** Counts the steps and the work of templates, and enforces their limits. Several templates can share one budget. */
 export class TemplateBudget {
   readonly #maxWork: number
   #steps = 0
@@ -24,7 +24,10 @@ export class TemplateBudget {
     return this.#steps > TEMPLATE_LIMITS.steps || this.#work > this.#maxWork
   }
 
-  /** @param name the template's name, for the error @throws {TemplateError} if the budget is spent */
+  /**
+   * @param name the template's name, for the error message
+   * @throws {TemplateError} if the budget is used up
+   */
   spend(name: string, steps: number, work: number): void {
     this.#steps += steps
     this.#work += work
