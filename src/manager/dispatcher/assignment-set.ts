@@ -70,8 +70,8 @@ function dependencies(view: StoreView, task: Task, featureLevel: number): readon
 }
 
 /**
- * With a secret driver, each task has its own secret, which it needs until its container is created. Older workers do not know such secrets
- * and would wait for them forever. So they get the plain secret, and refuse the task with a reason.
+ * The key of the secret that the task needs. With a secret driver, each task has its own value, which it needs only until its container is
+ * created. Older workers would wait for such a value forever, so they get the stored secret, and refuse the task with a reason.
  */
 function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: number): readonly DependencyKey[] {
   const isDrivers = view.get('secret', secretId)?.spec.Driver !== undefined
@@ -106,7 +106,7 @@ function refusingIfTooOld(task: Task, featureLevel: number): Task {
   return { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } }
 }
 
-/** After a restore, the store reuses version numbers for different changes, so the time is included. */
+/** A text that identifies this version of the object. It includes the time, because after a restore the store reuses version numbers. */
 function versionOf({ meta }: StoreObject): string {
   return `${meta.version} ${meta.updatedAt}`
 }
@@ -132,7 +132,7 @@ function load(
       return network && { assigned: { kind: 'network', network }, version: versionOf(network) }
     }
     case 'registry-auth': {
-      // Pad the login here too, because an old worker passes the header on unchanged.
+      // Add the base64 padding that a stored login may lack, because an old worker passes the login to its engine unchanged.
       const auth = paddedLogin(loginOfTasks(view.get('service', key.id)))
       return auth ? { assigned: { kind: 'registry-auth', serviceId: key.id, auth }, version: auth } : undefined
     }
@@ -144,14 +144,14 @@ export class AssignmentSet {
   readonly #secrets: Pick<DriverSecrets, 'get'>
   readonly #featureLevel: number
   readonly #tasks = new Map<string, SentTask>()
-  /** by the key's text */
+  /** The objects that the node's tasks need, by `keyText`. */
   readonly #dependencies = new Map<string, Dependency>()
   #sum = 0
 
   /**
-   * @param secrets provides the values of secrets from drivers. A secret whose value has not arrived yet is left out;
-   *   pass its task to `difference` when the value is there.
-   * @param featureLevel of the worker
+   * @param secrets provides the values of secrets from drivers. A secret whose value has not arrived yet is left out; pass its task to
+   *   `difference` when the value is there.
+   * @param featureLevel the feature level of the node's worker
    */
   constructor(nodeId: string, secrets: Pick<DriverSecrets, 'get'>, featureLevel: number = LEVELS.publishAddresses) {
     this.#nodeId = nodeId
@@ -170,7 +170,7 @@ export class AssignmentSet {
     )
   }
 
-  /** The difference after changes of these tasks, which may have left the node. Order and duplicates do not matter. */
+  /** What the node must receive or remove after these tasks have changed or left it. The order of the ids and duplicates do not matter. */
   difference(view: StoreView, taskIds: readonly string[]): AssignmentDifference {
     const set: Assigned[] = []
     const removed: AssignedKey[] = []

@@ -32,7 +32,7 @@ export function bytesOf(item: Item): Uint8Array {
 
 export function encodeAssignments(frame: AssignmentsFrame): Uint8Array {
   const { complete, more, quiet, sequence, set, removed, summary } = frame
-  // `set` is the last field, so the last byte is its empty array, which the items replace.
+  // `set` is the last field, so the encoded message ends with the one byte of an empty array. That byte is replaced with the encoded items.
   const message = {
     kind: 'assignments',
     complete,

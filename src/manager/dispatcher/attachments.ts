@@ -23,7 +23,7 @@ export interface AttachmentsOptions {
   readonly random: Random
 }
 
-/** the same limit as in Swarm */
+/** How long an attachment waits for its address. Docker Swarm has the same limit. */
 const ALLOCATION_TIMEOUT_MS = 20_000
 const ATTEMPTS = 5
 

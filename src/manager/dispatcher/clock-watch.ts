@@ -15,7 +15,7 @@ export interface ClockWatchOptions {
 
 interface Reading {
   readonly aheadMs: number
-  /** monotonic */
+  /** When the reading was taken, on the leader's monotonic clock. */
   readonly atMs: number
 }
 
@@ -27,7 +27,7 @@ const FORGET_MS = 60_000
 export class ClockWatch {
   readonly #options: ClockWatchOptions
   readonly #clock: Clock
-  /** by node id: the first reading of the present difference */
+  /** For each node id, the first of the consecutive readings that show about the same clock difference. */
   readonly #readings = new Map<string, Reading>()
   /** the nodes that have sent a message since `#sweptMs` */
   readonly #heard = new Set<string>()
@@ -77,7 +77,7 @@ export class ClockWatch {
   }
 }
 
-/** Small changes are ignored, so that a difference near the limit does not flap. */
+/** Whether the measured clock difference must be stored. Small changes are ignored, so that a difference near the limit does not flap. */
 function isNews(aheadMs: number, storedMs: number | undefined): boolean {
   return storedMs === undefined
     ? Math.abs(aheadMs) > CLOCKS_DIFFER_MS

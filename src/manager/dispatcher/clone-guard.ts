@@ -17,7 +17,7 @@ export interface CloneGuardOptions {
   readonly view: StoreView
   readonly sessions: ReadonlyMap<string, unknown>
   readonly liveness: Pick<Liveness, 'isExpected' | 'heard'>
-  /** A failed write needs no retry, because the clone reports again. */
+  /** Changes the node's record. A failed write needs no retry, because a clone reports itself again and again. */
   readonly write: (nodeId: string, change: NodeChange) => void
   readonly clock: Clock
   readonly log: Log
@@ -27,30 +27,36 @@ export interface CloneGuardOptions {
 export interface Applicant {
   readonly nodeId: string
   readonly connection: Connection
-  /** undefined for an older worker, which does not answer a `roll-call` */
+  /** Identifies the worker's process across its sessions. undefined for an older worker, which does not answer a `roll-call`. */
   readonly runId: string | undefined
   readonly address: string
-  /** opens its session */
+  /** Opens the session for this worker. */
   readonly admit: () => void
 }
 
 interface Waiting {
   readonly applicant: Applicant
   readonly timer: Timer
-  /** undefined while the applicant waits for the original machine to reconnect after an election */
+  /**
+   * The `roll-call` (a ping) that was sent to the new worker and to `holder`, the worker that has the node's session. undefined if the
+   * leader is still waiting for the original machine to reconnect after an election.
+   */
   readonly call?: { readonly holder: Applicant; readonly number: number; readonly startedMs: Map<Connection, number> }
 }
 
-/** Time to answer a `roll-call`. A node with a new address waits this long; workers wait twice as long for their `welcome`. */
+/**
+ * How long the leader waits for the answers to a `roll-call`. This delays the session of a node that has changed its address. It must be
+ * shorter than the time for which a worker waits for its `welcome`, which is twice as long.
+ */
 const ANSWER_MS = 1_500
 const GONE_AFTER_MS = 3 * CLONE_REPORT_MS
 
 export class CloneGuard {
   readonly #options: CloneGuardOptions
-  /** by node: the applicant that opened the last session, until its connection closes */
+  /** For each node id, the worker that opened the node's latest session. The entry is removed when that worker's connection closes. */
   readonly #holders = new Map<string, Applicant>()
   readonly #waiting = new Map<Connection, Waiting>()
-  /** by node: when its clone has last reported */
+  /** For each node id, when a clone of that node was last seen. */
   readonly #reportedMs = new Map<string, number>()
   #calls = 0
 
@@ -71,7 +77,10 @@ export class CloneGuard {
     this.#reportedMs.clear()
   }
 
-  /** Admits the applicant, at once if there is no sign of a clone, or closes its connection. */
+  /**
+   * Opens a session for a worker that has sent `hello`, or closes its connection if it is a clone. If there are signs of a clone, the
+   * decision waits for a `roll-call` or for the original machine.
+   */
   evaluate(applicant: Applicant, mayWait = true): void {
     const { view, sessions, liveness, clock } = this.#options
     const { nodeId, connection, runId, address } = applicant
@@ -86,7 +95,8 @@ export class CloneGuard {
     if (holder?.runId !== undefined && holder.runId !== runId) this.#call(applicant, holder)
     else if (holder || !hasMoved || node.status.state === 'down') this.#admit(applicant)
     else if (node.clone?.address === address) this.#refuse(applicant)
-    // After an election, the original machine may be about to connect, so wait for it. A manager has already checked for its original.
+    // After an election, the original machine may be about to connect, so wait for it. A manager need not wait, because it has checked by
+    // itself that it is not a clone.
     else if (mayWait && !node.manager && liveness.isExpected(nodeId))
       this.#waiting.set(connection, {
         applicant,
@@ -102,13 +112,13 @@ export class CloneGuard {
       const [own, holders] = [applicant, call.holder].map((one) => call.startedMs.get(one.connection))
       if (own === undefined || holders === undefined) continue
       this.#endWait(applicant.connection)
-      // The current holder can be the clone, if the original was silent or cut off when the clone connected.
+      // The worker that has the session can be the clone, if the original was silent or cut off when the clone connected.
       this.#refuse(own < holders ? call.holder : applicant)
       if (own < holders) this.#admit(applicant)
     }
   }
 
-  /** Call this after the connection's session, if it had one, was removed. */
+  /** Call this when a connection has closed. If it had a session, remove that session first. */
   closed(nodeId: string, connection: Connection): void {
     this.#endWait(connection)
     if (this.#holders.get(nodeId)?.connection === connection) this.#holders.delete(nodeId)
@@ -116,7 +126,7 @@ export class CloneGuard {
       if (call?.holder.connection === connection) this.#evaluateAgain(applicant)
   }
 
-  /** A clone of the node runs at this address. */
+  /** Records that a clone of the node runs at this address. */
   reported(nodeId: string, address: string): void {
     const { view, write, clock, log } = this.#options
     if (!hasFeature(view.cluster(), 'clones')) return

@@ -61,7 +61,10 @@ export class DataPlaneDispatch {
   readonly #heartbeatMs: () => number
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #withdrawals: Withdrawals
-  /** Tracks which nodes have confirmed the bypass of a leaving node. Reuses `Withdrawals`, with the node's id in place of a task id. */
+  /**
+   * When a node announces its stop, all nodes route new connections around it. This tracks which nodes have yet to confirm that. It reuses
+   * `Withdrawals`, with the id of the stopping node in place of a task id.
+   */
   readonly #bypasses = new Withdrawals((nodeId) => this.#bypassed(nodeId))
   readonly #whenBypassed = new Map<string, () => void>()
   /** Nodes without a session whose containers may still run, with the time until which withdrawals wait for them. */
@@ -105,7 +108,7 @@ export class DataPlaneDispatch {
     this.#away.clear()
   }
 
-  /** Call this before a session sends its complete set of records. */
+  /** Call this when a session begins, before it sends the node its initial data plane records. */
   begins(session: Session): void {
     const { nodeId } = session
     this.#away.delete(nodeId)
@@ -141,7 +144,7 @@ export class DataPlaneDispatch {
 
   /**
    * The node's session has ended, and the node has not opened a new one.
-   * @param announcedMs duration of a planned stop
+   * @param announcedMs how long the node has said it will be away, if its stop was planned
    */
   ended(nodeId: string, announcedMs = Infinity): void {
     this.#bypasses.left(nodeId)
@@ -149,7 +152,7 @@ export class DataPlaneDispatch {
     else this.#away.set(nodeId, this.#clock.nowMs() + Math.min(announcedMs, returnMs(this.#heartbeatMs())))
   }
 
-  /** The node is down or removed. */
+  /** Call this when the node is down or removed: no withdrawal waits for it any more. */
   gone(nodeId: string): void {
     this.#away.delete(nodeId)
     this.#withdrawals.left(nodeId)
@@ -168,8 +171,8 @@ export class DataPlaneDispatch {
   }
 
   /**
-   * Whether the dispatcher must delay the task's stop request. Older workers stop a task at most a second after the
-   * request, so they get it only when no node sends new connections to the task.
+   * Whether the dispatcher must delay the task's stop request. Older workers stop a task at most a second after the request, so they get
+   * the request only when no node sends new connections to the task.
    */
   holdsBack(nodeId: string, taskId: string): boolean {
     return this.#sessions.get(nodeId)?.isHasty === true && this.#withdrawals.isOpen(taskId)

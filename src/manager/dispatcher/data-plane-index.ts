@@ -12,7 +12,10 @@ import { deriveRecord, networksOfService } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './record-entry.ts'
 
-/** The scopes of peer records. Any other scope is a network's id. */
+/**
+ * The names of the scopes that have only peer records: of all nodes, of the hubs (peer-directory.ts), and of one node (`ownScope`). Every
+ * other scope is named by a network's id.
+ */
 export const ALL_PEERS = '/all'
 export const HUBS = '/hubs'
 export function ownScope(nodeId: string): string {
@@ -24,7 +27,7 @@ export interface ChangedRecord {
   readonly key: DataPlaneKey
   /** number of nodes that the change concerns */
   readonly reach: number
-  /** An end point was lost: until nodes learn this, the connections that they send to it fail. */
+  /** True if the record is an end point on a node that is down. Until other nodes learn this, the connections that they send to it fail. */
   readonly isUrgent: boolean
 }
 
@@ -42,7 +45,7 @@ interface ScopeDigests {
 
 /** A scope as its followers read it. The index keeps it up to date until its last follower leaves. */
 export interface FollowedScope {
-  /** by the id in the record's key */
+  /** The scope's records, by `key.id`. */
   readonly entries: ReadonlyMap<string, RecordEntry>
   readonly digests: Readonly<ScopeDigests>
 }
@@ -214,14 +217,15 @@ export class DataPlaneIndex {
     digests[sum] = withMember(digests[sum], entry?.digest ?? 0, before?.digest)
     if (entry) entries.set(entry.key.id, entry)
     else entries.delete(key.id)
-    // Few nodes follow all peers, but each join changes their kernel. So pace these changes by the number of peers, not followers.
+    // `reach` sets how long a change may be delayed. Few nodes follow ALL_PEERS, but every node that joins the cluster makes them reprogram
+    // their kernels, so for that scope it is the number of peers and not of followers.
     const reach = name === ALL_PEERS ? entries.size : followers.size
     const change = { scope: name, key: entry?.key ?? key, reach, isUrgent }
     for (const follower of followers) follower.recordChanged(change)
   }
 }
 
-/** The node's data that its end points contain. */
+/** The facts about a node that are copied into the records of its end points, as a text for comparison. */
 function factsOf(node: Node): string {
   const { Hostname, Platform } = node.description
   return JSON.stringify([node.number, node.status.state === 'down', isBypassed(node), Hostname, Platform])

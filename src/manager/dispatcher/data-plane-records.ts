@@ -57,7 +57,7 @@ export function deriveRecord(view: RecordView, { kind, id }: DataPlaneKey): Data
   }
 }
 
-/** undefined while the node has no address or number */
+/** The record that tells other data planes how to reach the node; undefined while the node has no address or number. */
 export function peerOf(view: RecordView, node: Node): Peer | undefined {
   const address = node.dataPathAddress || node.status.address
   if (!address || node.number === 0) return undefined
@@ -144,7 +144,7 @@ function hostnameOf(task: Task, node: Node): string {
   return task.status.state === 'running' ? containerId.slice(0, 12) : ''
 }
 
-/** Empty if the template is invalid; the worker refuses the task for the same reason. */
+/** Expands the templates in a host name. Returns '' if a template is invalid; the worker then refuses the task anyway. */
 function expandedHostname(text: string, task: Task, node: Node): string {
   const { Hostname: hostname = '', Platform: platform = {} } = node.description
   try {

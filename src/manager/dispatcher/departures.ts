@@ -34,7 +34,10 @@ interface HeardWitness {
   isConnected: boolean
 }
 
-/** A witness reports every second. If its connection ends after a longer silence, it broke, and the machine may not be running. */
+/**
+ * A witness reports every second. If its connection ends within this time of a report, its machine has closed it and is still running.
+ * After a longer silence, the connection counts as broken, and the machine may be off.
+ */
 const CLOSED_BY_PEER_MS = 2_000
 
 export class Departures {
@@ -94,7 +97,10 @@ export class Departures {
       this.#believe(nodeId, witness.testimony)
   }
 
-  /** If the machine closed the connection, it is still running, so swarmd gets the rest of its grace period. */
+  /**
+   * Call this when any connection has closed. If it was a witness's and the machine itself closed it, the machine is still running, so
+   * swarmd gets the rest of its grace period to return.
+   */
   closed(nodeId: string, connection: Connection): void {
     const { liveness, clock } = this.#options
     const witness = this.#witnesses.get(nodeId)

@@ -51,10 +51,15 @@ import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
 const DEFAULT_HEARTBEAT_MS = 5000
-/** Interval between two checks for expired deadlines. It is shorter than `most` only if a node's deadline is near. */
+/**
+ * Interval between two checks for expired deadlines. The interval is `most`, and shrinks down to `least` only if a node's deadline is near.
+ */
 const SWEEP_MS = { least: 100, most: 500 } as const
 const HELLO_TIMEOUT_MS = 5000
-/** A hello costs some milliseconds, and hundreds may arrive in one turn of the event loop. */
+/**
+ * A `hello` takes some milliseconds to handle, and hundreds may arrive at once. So they are queued and handled in slices of `sliceMs`. With
+ * more than `crowdedAbove` in the queue, further workers should wait.
+ */
 const HELLOS = { sliceMs: 30, crowdedAbove: 32 } as const
 const CHANGES_PER_TRANSACTION = 100
 
@@ -69,10 +74,10 @@ export interface DispatcherOptions {
   readonly siteFeed: (options: SiteFeedOptions) => SiteFeed
   /** the images that a rollback may need */
   readonly imagesOfReleases: (view: StoreView) => readonly string[]
-  /** undefined if this manager has no secret drivers; tasks that need one are then rejected */
+  /** The plugins that provide the values of secrets. undefined if this manager has none; tasks that need one are then rejected. */
   readonly secretDrivers?: SecretDrivers | undefined
   readonly copyImage?: ImageCopier | undefined
-  /** overrides SMALL_UP_TO */
+  /** The number of nodes up to which the cluster counts as small; SMALL_UP_TO by default. */
   readonly smallUpTo?: number | undefined
   readonly clock: Clock
   readonly random: Random
@@ -80,7 +85,7 @@ export interface DispatcherOptions {
 }
 
 export class Dispatcher {
-  /** sessions since the start of the process, counted by how much of its assignments the worker needed */
+  /** Counts the sessions since this process started, by whether the worker had to be sent none, some or all of its assignments. */
   readonly starts: Record<SessionStart, number> = { nothing: 0, part: 0, all: 0 }
   readonly #view: StoreView
   readonly #options: DispatcherOptions
@@ -164,7 +169,7 @@ export class Dispatcher {
     this.#nextImages = new NextImageDispatch({ ...options, sessions: this.#sessions })
   }
 
-  /** The period that `docker info` shows. A node that is silent for this long is down. */
+  /** The cluster's heartbeat period, as `docker info` shows it. A node that is silent for this long is down. */
   get heartbeatMs(): number {
     const period = this.#view.cluster()?.spec.Dispatcher?.HeartbeatPeriod
     return period ? period / 1e6 : DEFAULT_HEARTBEAT_MS
@@ -246,7 +251,7 @@ export class Dispatcher {
 
   /**
    * Accepts a worker's connection for a session. The caller has checked the worker's certificate and node record.
-   * @param first a message that the caller has read from it already
+   * @param first a message that the caller has already read from the connection
    */
   accept(connection: Connection, first?: Uint8Array): void {
     const nodeId = connection.peer?.nodeId
@@ -402,7 +407,8 @@ export class Dispatcher {
       clock,
     })
     this.#sessions.set(nodeId, session)
-    // Defer the assignments only if the node had no session. Otherwise withdrawals would not wait for the node until it is served.
+    // In a large cluster, the assignments of a returning worker may be sent later, but only if the node had no session before this one.
+    // Only such a node is listed as away, so that tasks wait for its confirmation before they stop (withdrawals.ts).
     const wasMissing = !before && this.#liveness.isMissing(nodeId) && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
@@ -428,7 +434,10 @@ export class Dispatcher {
     return session
   }
 
-  /** @param isResumed the worker has only lost its leader, so its record need not change */
+  /**
+   * Sends the worker its assignments, and marks its node as ready.
+   * @param isResumed true if the worker has only lost its leader, so that the node's `readySince` need not change
+   */
   #serve(session: Session, hello: Hello, remoteHost: string, isResumed: boolean): void {
     const { nodeId } = session
     this.#dataPlane.begins(session)
@@ -563,7 +572,8 @@ export class Dispatcher {
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged
       if (event.objectKind === 'service') this.#serviceChanged(event)
     }
-    // A new ingress network can end a node's overlap with a route, without a new report.
+    // A new ingress network may no longer overlap with a route of a node. The node sends no new report for that, so check its last one
+    // again.
     if (events.some(({ new: next }) => next?.kind === 'network' && next.spec.Ingress)) {
       for (const nodeId of this.#sessions.keys())
         void this.#write(nodeId, (node) => withDataPath(this.#view, node, node.dataPath))

@@ -19,13 +19,13 @@ import { Semaphore } from './semaphore.ts'
 const TIMEOUT_MS = 20_000
 const PAUSE_MS = { first: 500, max: 4_000 }
 const WRITE_AGAIN_MS = 1_000
-/** parallel requests to one driver */
+/** The maximum number of parallel requests to one driver. */
 const MAX_ASKING = 16
 
 export interface DriverSecretsOptions {
   readonly view: StoreView
   readonly proposer: Proposer
-  /** undefined if this manager has no plugins */
+  /** The plugins that provide the values; undefined if this manager has none. */
   readonly drivers: SecretDrivers | undefined
   readonly clock: Clock
   readonly log: Log
@@ -54,7 +54,7 @@ export class DriverSecrets {
   readonly #options: DriverSecretsOptions
   readonly #entries = new Map<string, Entry>()
   readonly #asking = new Semaphore(MAX_ASKING)
-  /** defined while this manager leads */
+  /** Runs the requests to drivers. undefined while this manager is not the leader. */
   #scope: Scope | undefined
 
   constructor(options: DriverSecretsOptions) {

@@ -5,15 +5,21 @@
 import type { HeartbeatPace } from '../../api/dispatcher.ts'
 import { untilMultipleMs } from '../../lib/time/clock.ts'
 
-/** A longer pause delays the detection of a lost node, so it grows only with the cluster's size, and to at most half the period. */
+/**
+ * The pause between two heartbeats of a worker: fixed in a small cluster, and per thousand workers in a larger one. A longer pause delays
+ * the detection of a lost node, so it is at most half the heartbeat period.
+ */
 const PAUSE_MS = { small: 2_000, perThousand: 2_500 } as const
 const SMALL_CLUSTER_WORKERS = 500
-/** With a shorter heartbeat period, a late heartbeat would have too little margin, so workers keep their own, faster pace. */
+/**
+ * The leader sets the pace only if the heartbeat period is at least this long. With a shorter period, a late heartbeat would have too
+ * little margin, so workers keep their own, faster pace.
+ */
 const LEAST_PERIOD_MS = 5_000
-/** Limits the size of a group, because other work waits while the leader answers it. */
+/** The most workers that send their heartbeats at the same time. Other work waits while the leader answers them. */
 const GROUP_SIZE = 100
 
-/** undefined: the worker keeps its own pace */
+/** When a worker should send its next heartbeat; undefined if it should keep its own pace. */
 export function heartbeatPace(
   nowMs: number,
   periodMs: number,

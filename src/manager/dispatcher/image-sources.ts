@@ -18,9 +18,12 @@ import { loginOfTasks } from '../tasks/job-runs.ts'
 
 export interface ImageOrigin {
   readonly node: Node
-  /** the name that the image gets on the target; also its name on this node, unless `containerId` is set */
+  /** The name that the image gets on the target node. Unless `containerId` is set, the image has this name on the sending `node` too. */
   readonly name: string
-  /** Send the image of this container: a tag may point to another image by now, and a copied image has no digest. */
+  /**
+   * If set, the node sends the image of this container. A name would not identify that image: its tag may point to another image by now,
+   * and an image that was copied from another node has no digest.
+   */
   readonly containerId?: string
 }
 
@@ -32,7 +35,7 @@ export type ImageSources =
       readonly target: Node
       /** nodes that may have the image, the most likely one first */
       readonly origins: readonly ImageOrigin[]
-      /** the problem if none of them has it */
+      /** The error text for the user if none of the `origins` has the image. */
       readonly absence: string
     }
 
@@ -107,7 +110,10 @@ function originsByName(view: StoreView, runner: Runner, target: Node): readonly 
     .map((node) => ({ node, name }))
 }
 
-/** The result may include the target, which can have the image for another service of the stack. */
+/**
+ * The nodes that can send the image because they have a container of it. The target itself may be one of them, if it has the image for
+ * another service of the stack.
+ */
 function originsByContainer(view: StoreView, runner: Runner, target: Node): readonly ImageOrigin[] {
   const [service, image] = [view.get('service', runner.serviceId), imageOf(runner)]
   if (!service) return []
@@ -182,7 +188,7 @@ function loginOf(service: Service): string {
   return hasCredentials(login) ? paddedLogin(login) : ''
 }
 
-/** If the image has a digest, the tag is ignored. */
+/** Whether the task has a container of this image. If `image` has a digest, only the digests are compared. */
 function hasContainerOf({ spec, status }: Task, image: string): boolean {
   const own = spec.ContainerSpec?.Image ?? ''
   const isSame = own === image || (image.includes('@') && digestOf(own) === digestOf(image))

@@ -24,14 +24,19 @@ export class ImageSupply {
   readonly #options: ImageSupplyOptions
   /** The most recent transfer to each node. A node gets one image at a time, so that the next image can reuse its layers. */
   readonly #lastTo = new Map<string, Promise<string>>()
-  /** by node, and by the names that the image may get there */
+  /**
+   * The transfers in progress, so that equal requests share one. The key is the target's id with the names that the image may get there.
+   */
   readonly #running = new Map<string, Promise<string>>()
 
   constructor(options: ImageSupplyOptions) {
     this.#options = options
   }
 
-  /** Never throws. @returns why the node still lacks the task's image; '' if it has it now */
+  /**
+   * Gets the task's image to the node. Never throws.
+   * @returns why the node still lacks the image; '' if it has the image now
+   */
   supply(nodeId: string, request: ImageRequest, signal: AbortSignal): Promise<string> {
     const sources = imageSources(this.#options.view, nodeId, request)
     if (sources.kind === 'refused') return Promise.resolve(sources.reason)

@@ -20,7 +20,10 @@ export class KeptImages {
     this.#names = this.#find()
   }
 
-  /** While clean-up is off, only built images are listed, so that other deployments do not cause a message to every node. */
+  /**
+   * The images to keep. While the clean-up of images is switched off, only images from `--build` are listed, so that other deployments do
+   * not cause a message to every node.
+   */
   get names(): readonly string[] {
     return this.#names
   }

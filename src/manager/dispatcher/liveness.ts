@@ -16,8 +16,8 @@ import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { LossBrake, type Verdict } from './loss-brake.ts'
 
 /**
- * After an election, each node that connects extends the deadline of the missing nodes to this time from now, multiplied by the number of
- * nodes. The extension is at most the grace period after a crash.
+ * After an election, each node that connects extends the deadline of the nodes that are still missing. The extension is this time
+ * multiplied by the number of nodes, but at most the grace period after a crash.
  */
 const ARRIVAL_GRACE_MS_PER_NODE = 100
 
@@ -43,7 +43,7 @@ export class Liveness {
     return this.#deadlines.size
   }
 
-  /** When an expected node last connected. */
+  /** When a node last made contact for the first time since an election or a stall of the leader. */
   get lastArrivalMs(): number {
     return this.#lastArrivalMs
   }
@@ -69,7 +69,7 @@ export class Liveness {
     return [...this.#expected]
   }
 
-  /** Whether expected nodes are still connecting, so that the missing ones may just be at the end of the queue. */
+  /** Whether nodes are still reconnecting after an election or a stall, so that the missing ones may just be at the end of the queue. */
   areArriving(nowMs: number): boolean {
     const graceMs = Math.min(returnMs(this.#heartbeatMs()), this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
     return nowMs < this.#lastArrivalMs + graceMs
@@ -89,7 +89,7 @@ export class Liveness {
     this.#deadlines.set(nodeId, untilMs + this.#heartbeatMs())
   }
 
-  /** The node's witness says that its containers run, and will say so again within `withinMs`. */
+  /** Call this when the node's witness (api/witness.ts) reports that its containers run. The next report is due within `withinMs`. */
   witnessed(nodeId: string, nowMs: number, withinMs: number): void {
     this.#expected.delete(nodeId)
     this.#broken.delete(nodeId)
@@ -152,7 +152,7 @@ export class Liveness {
     this.#brake.release(nodeId)
   }
 
-  /** The earliest deadline of a node that is not spared; Infinity if there is none. */
+  /** The earliest deadline of a node that the `LossBrake` does not keep from going down; Infinity if there is none. */
   get firstDeadlineMs(): number {
     let firstMs = Infinity
     for (const [nodeId, deadline] of this.#deadlines)
@@ -161,9 +161,9 @@ export class Liveness {
   }
 
   /**
-   * Call this before `expire`.
-   * @param leastLosses this many nodes may always go down at once; Infinity: all
-   * @param isDrained a drained node is never spared, because its tasks are replaced anyway
+   * Lets the `LossBrake` decide which overdue nodes are spared, that is, not marked down yet. Call this before `expire`.
+   * @param leastLosses how many nodes may always go down at once; Infinity for no limit
+   * @param isDrained tells whether a node is drained. Such a node is never spared, because its tasks are replaced anyway.
    */
   spare(nowMs: number, leastLosses: number, isDrained: (nodeId: string) => boolean): Verdict {
     const silent = this.#due(nowMs).filter((nodeId) => !this.#planned.has(nodeId))

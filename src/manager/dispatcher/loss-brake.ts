@@ -8,13 +8,16 @@
 const SHARE = 0.1
 const WINDOW_MS = 60_000
 const SPARED_MS = 120_000
-/** Must exceed the time between two calls of `evaluate`, so that the loss rate does not depend on that time. */
+/**
+ * Spared nodes go down at a fixed rate, and `evaluate` catches up on at most this much elapsed time. It must exceed the time between two
+ * calls, so that the rate does not depend on how often `evaluate` is called.
+ */
 const CATCH_UP_MS = 1_000
 
 export interface Silence {
   /** nodes whose deadline has passed, spared or not */
   readonly due: readonly string[]
-  /** nodes that will probably be due soon */
+  /** nodes whose deadline will probably pass soon */
   readonly late: readonly string[]
   /** the number of nodes that are not down */
   readonly nodes: number
@@ -32,11 +35,17 @@ export interface Verdict {
 }
 
 export class LossBrake {
-  /** the longest silent first */
+  /**
+   * The nodes that are overdue but not marked down yet, by id, in the order in which they were spared. `isFresh` is true until the node has
+   * been reported as `bypassed`.
+   */
   readonly #spared = new Map<string, { readonly sinceMs: number; isFresh: boolean }>()
   /** When each node was last spared or marked down. A node that has returned still counts, because overloaded nodes flap. */
   readonly #troubledMs = new Map<string, number>()
-  /** the size of the cluster before nodes were spared, so that the rate does not fall with each loss */
+  /**
+   * The size of the cluster before nodes were spared. The rate at which nodes go down is based on it, so that it does not fall with each
+   * loss.
+   */
   #nodes = 0
   #holdsUntilMs = Number.NEGATIVE_INFINITY
   #nextLossMs = Number.NEGATIVE_INFINITY
@@ -51,12 +60,12 @@ export class LossBrake {
     return this.#spared.has(nodeId)
   }
 
-  /** The node is back, or no longer watched. */
+  /** Stops sparing the node, because it is back or no longer watched. */
   release(nodeId: string): void {
     this.#spared.delete(nodeId)
   }
 
-  /** Decides which due nodes to spare. All other due nodes are down. */
+  /** Decides which of the nodes whose deadline has passed are spared. All the others are down. */
   evaluate({ due, late, nodes, leastLosses, returnMs }: Silence, nowMs: number): Verdict {
     if (this.#spared.size === 0) this.#nodes = nodes
     const losses = Math.max(leastLosses, Math.floor(SHARE * this.#nodes))
@@ -72,8 +81,8 @@ export class LossBrake {
     }
     for (const nodeId of fresh) this.#spared.set(nodeId, { sinceMs: nowMs, isFresh: true })
     this.#giveUpOverdue(new Set(due), WINDOW_MS / losses, nowMs)
-    // Bypass no node while a majority is spared: those probably still run, and the rest could not take all connections. After the majority
-    // returns, wait a little longer, because the remaining nodes may follow.
+    // While a majority is spared, route no traffic around any node: the spared nodes probably still run, and the rest could not take all
+    // connections. After the majority has returned, wait a little longer, because the remaining nodes may follow.
     if (2 * this.#spared.size > nodes) this.#outnumberedMs = nowMs
     const staleMs = nowMs - returnMs
     return { spared: fresh, bypassed: this.#outnumberedMs <= staleMs ? this.#markStale(staleMs) : [] }

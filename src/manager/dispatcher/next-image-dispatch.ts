@@ -28,7 +28,7 @@ const GATHER_MS = 50
 
 export class NextImageDispatch {
   readonly #options: NextImageDispatchOptions
-  /** the last commands of each worker that understands them */
+  /** The list of images that was last sent in each session. A worker that is too old to prefetch has no entry. */
   readonly #sent = new WeakMap<Session, readonly NextImage[]>()
   readonly #dirtyNodes = new Set<string>()
   #timer: Timer | undefined
@@ -37,7 +37,7 @@ export class NextImageDispatch {
     this.#options = options
   }
 
-  /** A worker begins each session without commands. */
+  /** Call this when a session begins. The worker's list of images to prefetch is empty at that point. */
   begins(session: Session, featureLevel: number): void {
     if (featureLevel < LEVELS.safeUpdates) return
     this.#sent.set(session, [])

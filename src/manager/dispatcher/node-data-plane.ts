@@ -30,7 +30,7 @@ export class NodeDataPlane implements RecordFollower {
   readonly #networks = new Map<string, readonly string[]>()
   readonly #users = new Map<string, number>()
   readonly #followed = new Map<string, FollowedScope>()
-  /** by the id in the record's key, which no other record has */
+  /** The records that have changed since the last `difference`, by `key.id`, which is unique across all kinds of records. */
   readonly #dirty = new Map<string, ChangedRecord>()
   /** whether the node follows ALL_PEERS, and so already has the peer records of all other scopes */
   #hasAllPeers = false
@@ -56,7 +56,7 @@ export class NodeDataPlane implements RecordFollower {
     if (isNews || (scope === HUBS && key.id === this.nodeId)) this.#changed(change)
   }
 
-  /** Follows the scopes that the node needs now. Call `complete` next, in the same turn. */
+  /** Follows the scopes that the node needs now. Call `complete` next, in the same turn of the event loop. */
   begin(): void {
     this.close()
     for (const { id } of this.#view.tasksOfNode(this.nodeId)) this.#count(id)
@@ -64,7 +64,7 @@ export class NodeDataPlane implements RecordFollower {
     this.#hasAllPeers = this.#followed.has(ALL_PEERS)
   }
 
-  /** All records that the node needs, except those in these sections. */
+  /** All records that the node needs, except those in the `kept` sections, which the worker already has (api/resumption.ts). */
   complete(kept: ReadonlySet<string>): RecordDifference {
     const set = new Map<string, RecordEntry>()
     for (const [name, { entries, digests }] of this.#followed) {
@@ -74,7 +74,7 @@ export class NodeDataPlane implements RecordFollower {
     return { set: [...set.values()], removed: [] }
   }
 
-  /** The digest of each section that the node has after `complete` or `difference`. */
+  /** The digest of each section of records (api/resumption.ts), as the node has them after `complete` or `difference`. */
   digests(): Map<string, number> {
     const digests = new Map<string, number>()
     let allPeers = 0
@@ -130,7 +130,7 @@ export class NodeDataPlane implements RecordFollower {
     this.#hasAllPeers = false
   }
 
-  /** A peer may have left one scope and still be in another. */
+  /** Finds the current record. A peer record that has left `scope` may still be in another scope that the node follows. */
   #entry(scope: string, { kind, id }: DataPlaneKey): RecordEntry | undefined {
     return this.#followed.get(scope)?.entries.get(id) ?? (kind === 'peer' ? this.#peer(id) : undefined)
   }
@@ -143,7 +143,10 @@ export class NodeDataPlane implements RecordFollower {
     return undefined
   }
 
-  /** Any node may forward connections to a task on the ingress network, so the task's node must know all nodes. */
+  /**
+   * The scopes that the node must follow. A node with a task on the ingress network needs all peers, because any node may forward
+   * connections to that task.
+   */
   #wanted(): ReadonlySet<string> {
     const wanted = new Set([ownScope(this.nodeId), HUBS])
     const ingress = this.#view.ingressNetwork()

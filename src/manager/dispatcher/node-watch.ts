@@ -23,7 +23,7 @@ export interface NodeWatchOptions {
   readonly heartbeatMs: () => number
   readonly isLarge: () => boolean
   readonly smallUpTo: number
-  /** Without `failed`, a failed write closes the node's session. */
+  /** Changes the node's record. If the write fails, `failed` is called; by default the node's session is closed. */
   readonly write: (nodeId: string, change: NodeChange, failed?: () => void) => void
   /** Called before a node is written as down. It must remove the node's session. */
   readonly onDown: (nodeId: string) => void
@@ -41,7 +41,9 @@ export class NodeWatch {
   #stall: Stall | undefined
   /** when this manager became the leader; set only while some nodes count as ready although they have not connected yet */
   #trustsSinceMs: number | undefined
-  /** when to bypass the nodes that a restore still waits for: the time at which they would normally be down */
+  /**
+   * When to start routing traffic around the nodes that have not connected since a restore: the time at which they would normally be down.
+   */
   #bypassAtMs = Infinity
 
   constructor(options: NodeWatchOptions) {
@@ -88,7 +90,10 @@ export class NodeWatch {
     if (nowMs >= this.#bypassAtMs) this.#bypassAwaited()
   }
 
-  /** A restore waits minutes for its nodes, and often some are lost. Route traffic around them, so that clients need not wait. */
+  /**
+   * After a restore, the leader waits minutes for the nodes, and often some are lost. This routes traffic around the missing nodes
+   * meanwhile.
+   */
   #bypassAwaited(): void {
     const { liveness, write, clock } = this.#options
     this.#bypassAtMs = Infinity
@@ -112,8 +117,8 @@ export class NodeWatch {
 
   #spare(nowMs: number): void {
     const { view, liveness, isLarge, smallUpTo, write, log } = this.#options
-    // Half of `smallUpTo` is more than a rack, but less than a majority of any large cluster. Nodes that are already spared stay spared,
-    // even if node removals make the cluster small.
+    // In a large cluster, half of `smallUpTo` nodes may always go down at once. That is more than a rack, but less than a majority. A small
+    // cluster has no limit, except while nodes are still spared from the time when it was large.
     const leastLosses = isLarge() || liveness.sparesAny ? Math.floor(smallUpTo / 2) : Infinity
     const isDrained = (nodeId: string): boolean => view.get('node', nodeId)?.spec.Availability === 'drain'
     const { spared, bypassed } = liveness.spare(nowMs, leastLosses, isDrained)
@@ -129,7 +134,9 @@ export class NodeWatch {
     for (const nodeId of bypassed) mark(nodeId, SPARED_AND_BYPASSED)
   }
 
-  /** The clock already excludes the stall itself. But after a long stall, workers also need time to reconnect. */
+  /**
+   * Gives workers time to reconnect after this process has stood still for long. The clock already leaves out the time of the stall itself.
+   */
   #makeUpForStall(): void {
     const { sessions, liveness, heartbeatMs, write, clock, log } = this.#options
     const { stalls } = clock
@@ -160,7 +167,7 @@ export class NodeWatch {
   }
 }
 
-/** How long a restore still waits for the node. */
+/** How much longer the node has to connect after a restore of a backup; 0 or less if it is not awaited. */
 function awaitedForMs({ awaitedUntil, awaitedMs }: Node, nowMs: number): number {
   if (!awaitedUntil) return 0
   const untilMs = parseTime(awaitedUntil)
@@ -169,8 +176,9 @@ function awaitedForMs({ awaitedUntil, awaitedMs }: Node, nowMs: number): number 
 }
 
 /**
- * The nodes that become unknown after an election even in a large cluster: managers, because one of them is probably lost, and nodes with
- * scheduled runs, because a schedule waits for the reports of unknown nodes before it calls a run unfinished.
+ * The nodes that become unknown after an election even in a large cluster: managers, because one of them is probably lost, and nodes that
+ * run a task of a scheduled job. Such a task may have ended meanwhile, and a schedule waits for the node's report only if the node is
+ * unknown.
  */
 function neverTrusted(view: StoreView): readonly string[] {
   const runs = view.list('service').flatMap(({ id, schedule }) => (schedule ? view.tasksOfService(id) : []))

@@ -1,4 +1,4 @@
-// Writes the records of nodes in the background. The writes of one node run in order, because each is based on the result of the one before.
+// Writes the records of nodes in the background. The writes of one node run in order, because each is based on the previous result.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Node } from '../../api/objects.ts'
@@ -28,7 +28,7 @@ export class NodeWrites {
 
   /**
    * Writes nothing if the record stays the same. Never rejects.
-   * @param scope of the leadership
+   * @param scope ends when this manager stops being the leader
    */
   add(scope: Scope, nodeId: string, change: NodeChange, failed: () => void): Promise<void> {
     const { view, proposer, log } = this.#options

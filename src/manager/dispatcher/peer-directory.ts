@@ -47,7 +47,7 @@ export class PeerDirectory {
     return this.#listed.keys()
   }
 
-  /** undefined if the node is unknown or has no address yet */
+  /** The node's peer record; undefined if the node is unknown or has no address yet. */
   entry(nodeId: string): RecordEntry | undefined {
     return this.#listed.get(nodeId)?.entry
   }
@@ -84,8 +84,8 @@ export class PeerDirectory {
       return undefined
     }
     const peer: Peer = this.#isSparse ? { ...plain, sparse: true } : plain
-    // Every node blocks its containers from all control and tunnel ports, so it must know the nodes with non-default ports. New generations
-    // of WireGuard keys also spread from managers.
+    // A node with its own tunnel port is a hub, because every node blocks its containers from all control and tunnel ports and must know
+    // them. Managers are hubs for their control ports, and because new generations of WireGuard keys spread from them.
     const hasOwnPort = peer.port !== (this.#view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)
     const isOld = node.dataPath !== undefined && needsAllPeers(node.dataPath)
     const standsOut = node.role === 'manager' || node.manager !== undefined || hasOwnPort || isOld

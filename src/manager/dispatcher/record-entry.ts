@@ -8,7 +8,7 @@ import { bytesOf, type Item, itemOf } from './assignments-frame.ts'
 
 export interface RecordEntry {
   readonly key: DataPlaneKey
-  /** encoded in the short form (as a row) */
+  /** The record, encoded in the compact form of api/record-rows.ts. */
   readonly item: Item
   readonly digest: number
   /** the node of a peer or of an end point; otherwise empty */
@@ -22,7 +22,7 @@ export function recordEntry(record: DataPlaneRecord, nodeId: string): RecordEntr
 
 const longForms = new WeakMap<RecordEntry, Item>()
 
-/** The entry in the long form, for an older worker that cannot read rows. */
+/** The record encoded with its field names, for an older worker that cannot read the compact form. */
 export function inLongForm(entry: RecordEntry): Item {
   const long =
     longForms.get(entry) ??

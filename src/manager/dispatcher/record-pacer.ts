@@ -17,7 +17,7 @@ export class RecordPacer {
   readonly #clock: Clock
   readonly #sessions: { readonly size: number }
   readonly #early = new Map<Flush, { readonly atMs: number; readonly timer: Timer }>()
-  /** in the order of their arrival */
+  /** The flushes that only wait for their turn, in the order of their arrival. */
   readonly #due = new Set<Flush>()
   readonly #sending: SlicedQueue
   #turns = 0
@@ -30,12 +30,12 @@ export class RecordPacer {
     this.#sending = new SlicedQueue(clock)
   }
 
-  /** Calls `flush` once without waiting for a turn, but not in this turn of the event loop. */
+  /** Calls `flush` once, regardless of the rate limit, in a later iteration of the event loop. */
   hurry(flush: Flush): void {
     this.#sending.add(flush)
   }
 
-  /** Calls `flush` once when its turn has come, not before `atMs` and not in this turn of the event loop. */
+  /** Calls `flush` once, when the rate limit allows it. That is not before `atMs`, and always in a later iteration of the event loop. */
   ask(flush: Flush, atMs: number): void {
     if (this.#due.has(flush) || (this.#early.get(flush)?.atMs ?? Number.POSITIVE_INFINITY) <= atMs) return
     const waitMs = atMs - this.#clock.nowMs()

@@ -1,5 +1,6 @@
 // Queues the workers of a large cluster that have their `welcome` from a new leader and wait for their assignments. Assignments cost the
-// leader several times as much, and `welcome` alone restores heartbeats and statuses, so all workers get that first.
+// leader several times as much as a `welcome`, which is enough to restore heartbeats and status reports. So all workers get their `welcome`
+// first.
 
 import { SlicedQueue } from '../../lib/async/slices.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
@@ -7,7 +8,7 @@ import type { Session } from './session.ts'
 
 /** Reconnection counts as finished when no worker has connected for this long. */
 const QUIET_PERIOD_MS = 300
-/** Limits the total wait, so that a few slow workers do not delay all others. */
+/** Assignments are delayed by at most this time multiplied by the number of nodes, so that a few slow workers do not delay all others. */
 const LONGEST_MS_PER_NODE = 3
 
 export class ReturningWorkers {
@@ -57,7 +58,7 @@ export class ReturningWorkers {
     else this.#queue.add(once)
   }
 
-  /** Does nothing if the session has its assignments. */
+  /** Sends the session its assignments at once, unless it already has them. */
   serveNow(session: Session): void {
     this.#unserved.get(session)?.()
   }

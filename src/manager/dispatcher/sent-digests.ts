@@ -6,9 +6,9 @@ export class SentDigests {
   #sent: ReadonlyMap<string, number> = new Map()
 
   /**
-   * Begins a complete set, and returns the sections that the worker has already. If any task status differs, the worker gets its objects
-   * again, so that it can compare each status with its own.
-   * @param holdings undefined: the worker gets everything
+   * Call this before sending a worker all its assignments. Returns the sections that the worker already has, which can be left out. If any
+   * task status differs, the worker gets its objects again, so that it can compare each status with its own.
+   * @param holdings what the worker says it has; if undefined, it gets everything
    * @param statuses the `statusDigest` of the node's tasks in the store
    */
   begin(current: ReadonlyMap<string, number>, holdings: Holdings | undefined, statuses: number): ReadonlySet<string> {

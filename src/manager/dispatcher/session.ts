@@ -26,7 +26,9 @@ import { inLongForm } from './record-entry.ts'
 import type { RecordPacer } from './record-pacer.ts'
 import { SentDigests } from './sent-digests.ts'
 
-/** Limits the size of a message and its encoding time: 100 objects, or 2,000 of the data plane's small records. */
+/**
+ * Each item has a weight, and a message holds this much: 100 objects, or 2,000 data plane records. That limits its size and encoding time.
+ */
 const WEIGHT_PER_MESSAGE = 2_000
 const OBJECT_WEIGHT = 20
 const SMALL_WEIGHT = 1
@@ -43,8 +45,8 @@ const LARGE_MESSAGE_BYTES = 4 * 1024 * 1024
 const PACED_BYTES = 8 * 1024 * 1024
 const PACED_LOOK_MS = 10
 /**
- * A worker that reads too slowly loses its session if this many items wait to be sent, in addition to those of a
- * complete set. A new session with a new complete set is then cheaper.
+ * A worker that reads too slowly loses its session if this many items wait to be sent, beyond the size of the node's full set of
+ * assignments. Sending that set again in a new session is then cheaper.
  */
 const MAX_WAITING = 100_000
 
@@ -79,7 +81,10 @@ interface Part {
 /** How much of its assignments a worker got at the start of its session. */
 export type SessionStart = 'nothing' | 'part' | 'all'
 
-/** The worker answers with `programmed` only to complete sets and to messages with data plane records. */
+/**
+ * Whether the worker answers this message with `programmed`. It does so only if the message begins the full set of the node's assignments,
+ * or has data plane records.
+ */
 function isAnswered({ complete, pieces }: Part): boolean {
   return complete || pieces.some(({ isRecord }) => isRecord)
 }
@@ -100,7 +105,7 @@ export class Session {
   readonly #assignments: AssignmentSet
   readonly #pacer: RecordPacer
   readonly #takesRows: boolean
-  /** false for older workers */
+  /** Whether the worker takes data plane records; false for older workers. */
   readonly hasDataPlane: boolean
   /**
    * The worker has an older version: it stops a task at most a second after the request, even if other nodes still send
@@ -108,7 +113,7 @@ export class Session {
    */
   readonly isHasty: boolean
   readonly #dataPlane: NodeDataPlane | undefined
-  /** undefined for older workers */
+  /** The digests that the worker has received; undefined for older workers, which cannot resume a session. */
   readonly #sentDigests: SentDigests | undefined
   readonly #onWithdrawn: (taskIds: readonly string[]) => void
   readonly #dirty = new Set<string>()
@@ -116,7 +121,7 @@ export class Session {
   readonly #withdrawing = new Set<string>()
   #awaited: readonly Awaited[] = []
   #waiting: Part[] = []
-  /** number of items in the last complete set */
+  /** The number of items that were queued when the node was last sent its full set of assignments. */
   #setSize = 0
   #paceTimer: Timer | undefined
   #nextFlush: { readonly atMs: number; readonly timer: Timer | undefined } | undefined
@@ -128,7 +133,7 @@ export class Session {
    */
   #answeredSequence = 0
   #programmedSequence = 0
-  /** whether the last sent message was `quiet` */
+  /** Whether the last sent message was `quiet`, which tells the worker not to answer it. */
   #wasQuiet = false
   #open = true
   #started = false
@@ -186,8 +191,7 @@ export class Session {
   }
 
   /**
-   * Sends one message. If the connection does not accept it, the session closes, and the worker reconnects and gets a
-   * complete set.
+   * Sends one message. If the connection does not accept it, the session closes, and the worker reconnects and gets its assignments anew.
    */
   send(message: ManagerMessage): void {
     if (this.#open) this.#sendBytes(encode([DISPATCHER_PROTOCOL_VERSION, message]))
@@ -198,8 +202,8 @@ export class Session {
     if (!this.#open) return 'nothing'
     this.#started = true
     this.#dirty.clear()
-    // The complete set includes the changes in waiting messages, so these are dropped. Only their withdrawals still
-    // have to be confirmed.
+    // The full set of assignments includes the changes in queued messages, so those messages are dropped. Only the withdrawals that they
+    // carry still have to be confirmed.
     for (const { withdraws } of this.#waiting) for (const id of withdraws) this.#withdrawing.add(id)
     this.#waiting = []
     this.#dataPlane?.begin()
@@ -224,7 +228,7 @@ export class Session {
     if (this.#dataPlane) this.#flushSoon()
   }
 
-  /** @param manager to which the worker opens the stream; undefined: this manager */
+  /** @param manager the manager to which the worker opens the stream; this manager by default */
   openStream(streamId: string, request: StreamRequest, manager?: ManagerAddress): void {
     this.send({ kind: 'open-stream', streamId, request, ...(manager ? { manager } : {}) })
   }
@@ -266,7 +270,10 @@ export class Session {
     if (waitMs <= 0) hurry()
   }
 
-  /** Most task changes are statuses from this worker. They change only data plane records, which can wait for the pacer. */
+  /**
+   * Sends changed assignments at once. But most changes of tasks are status reports from this worker, which change only data plane records,
+   * and those can wait for the pacer.
+   */
   readonly #lookAtTasks = (): void => {
     if (this.#dirty.size === 0) return
     const objects = this.#takeObjects()
@@ -295,7 +302,10 @@ export class Session {
     return digests.set(OBJECTS, this.#assignments.digest(this.#view))
   }
 
-  /** @param kept the sections that a complete set leaves out; undefined for an increment */
+  /**
+   * @param kept undefined if only changes are sent. For the full set of assignments, the sections that are left out because the worker
+   *   already has them.
+   */
   #sendAll(
     records: RecordDifference | undefined,
     objects: readonly Assigned[],

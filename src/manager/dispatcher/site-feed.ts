@@ -8,7 +8,7 @@ export interface SiteFeed {
   /** @param featureLevel the feature level of the session's worker */
   begins(session: Session, featureLevel: number): void
   observe(events: readonly StoreEvent[]): void
-  /** The leadership has ended. */
+  /** Call this when this manager stops being the leader. */
   clear(): void
 }
 

@@ -39,7 +39,10 @@ class Pipe implements Receiver {
     this.#wake?.()
   }
 
-  /** The next chunk; undefined at the end. @throws the error that ended the stream */
+  /**
+   * The next chunk; undefined at the end.
+   * @throws the error that ended the stream
+   */
   async next(): Promise<Uint8Array | undefined> {
     for (;;) {
       const chunk = this.#chunks.shift()
@@ -138,7 +141,7 @@ export class StreamBroker {
 
   /**
    * Like `open`, for data in both directions.
-   * @param ask may take a while; its error is passed on
+   * @param ask tells the node to open the stream. If it rejects, so does this method.
    */
   async tunnel(nodeId: string, ask: (streamId: string) => Promise<void>): Promise<Tunnel> {
     const streamId = this.#random.id()

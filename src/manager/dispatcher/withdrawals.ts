@@ -23,11 +23,11 @@ export interface OverdueWithdrawals {
 }
 
 export class Withdrawals {
-  /** by task, the oldest first */
+  /** The withdrawals that still wait for confirmations, by task id, the oldest first. */
   readonly #open = new Map<string, Withdrawal>()
   /** completed withdrawals of tasks that still run: task id → id of the node on which the task runs */
   readonly #done = new Map<string, string>()
-  /** tasks by node, so that the cost of a node's arrival or end does not depend on the other nodes */
+  /** Two indexes from a node id to task ids, so that handling a node that connects or leaves needs no scan of all withdrawals. */
   readonly #awaitedFrom = new SetMap()
   readonly #doneOn = new SetMap()
   /** Nodes that have exceeded the time limit: withdrawals do not wait for them until they answer again. */
@@ -41,7 +41,7 @@ export class Withdrawals {
 
   /**
    * Starts the withdrawal of a task.
-   * @param nodes that have to confirm
+   * @param nodes the ids of the nodes that have to confirm it
    */
   begin(task: { readonly id: string; readonly nodeId: string }, nodes: Iterable<string>, nowMs: number): void {
     const waiting = new Set([...nodes].filter((nodeId) => !this.#silent.has(nodeId)))

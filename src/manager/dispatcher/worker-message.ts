@@ -97,7 +97,7 @@ function parseKill(value: unknown): NonNullable<TaskCause['OutOfMemory']> {
   return { LimitBytes: number(LimitBytes, 'limit'), ...(BelowLimit === true && { BelowLimit }) }
 }
 
-/** Checks what a description says about routes and memory. */
+/** Validates the failing routes and the memory shortage that a node reports in its description. */
 function withTroubles(description: Fields): Fields {
   const { FailingRoutes: routes, MemoryShortage: memory } = description
   const route = (value: unknown): Fields => {

@@ -38,14 +38,14 @@ type Work<T> = (way: Way, signal: AbortSignal) => Promise<T>
 interface Detour {
   readonly nodeIds: readonly string[]
   readonly reason: string
-  /** see `#circumstances` */
+  /** The port and the state of both nodes when the link failed. The detour applies only while `#circumstances` returns the same. */
   readonly circumstances: string
   avoidUntilMs: number
 }
 
 export class Links {
   readonly #options: LinksOptions
-  /** by pair of nodes, if their last transfer had no link */
+  /** The pairs of nodes whose last transfer passed through the leader, by `keyOf`. */
   readonly #detours = new Map<string, Detour>()
 
   constructor(options: LinksOptions) {
@@ -58,7 +58,7 @@ export class Links {
   }
 
   /**
-   * Runs `work` once the path is chosen. A link ends with `work`.
+   * Chooses the path between the two nodes, and then runs `work`. A direct link is closed when `work` ends.
    * @throws {CodedError} STREAM_LOST if the link fails; `work` is aborted then, and the next attempt takes the detour
    */
   async during<T>(nodeIds: readonly [string, string], signal: AbortSignal, work: Work<T>): Promise<T> {
@@ -87,7 +87,8 @@ export class Links {
     try {
       return await work({ detour: detour.reason }, signal)
     } finally {
-      // Extend the time by the transfer's duration, or a long move would retry the link just when its tasks have stopped.
+      // Extend the detour by the transfer's duration. Otherwise a long move would try the failed link again just when its tasks have
+      // stopped.
       detour.avoidUntilMs += clock.nowMs() - startMs
     }
   }
@@ -206,8 +207,9 @@ function problemOf({ node }: End, { problem }: { readonly problem: unknown }): s
 // behind the data of a slow reader, and it gets through where only large packets are lost.
 
 /**
- * Counts reports instead of seconds, so that a stalled node or leader is not mistaken for a stalled link. The reports must take less time
- * than a copy's default pause, or the copy would fail as too slow.
+ * A link is stalled after this many reports in a row without progress. Reports are counted instead of seconds, so that a stalled node or
+ * leader is not mistaken for a stalled link. Together they must take less time than a volume copy may pause containers by default, or the
+ * copy would fail as too slow first.
  */
 const STALLED_REPORTS = 3
 

@@ -11,7 +11,10 @@ export const MAX_MESSAGE_LENGTH = 1_000
 
 export interface OpenCommand {
   readonly tunnel: Tunnel
-  /** Waits for the node's next message, which must be of this kind. @throws {CodedError} the node's error; STREAM_LOST */
+  /**
+   * Waits for the node's next message, which must be of this kind.
+   * @throws {CodedError} the node's error; STREAM_LOST
+   */
   expect<K extends CommandNote['kind']>(
     kind: K,
     onProgress?: (progress: Progress) => void,

@@ -14,7 +14,7 @@ export interface ImageRoute {
 }
 
 /**
- * @param relay does the same through the leader, if there is no link or it breaks
+ * @param relay sends the image through the leader, if there is no link or it breaks
  * @returns the names and ids that the engine has loaded
  */
 export async function passImage(

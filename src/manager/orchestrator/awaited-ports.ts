@@ -11,7 +11,10 @@ import { isJob } from '../tasks/service-settings.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 import type { ServiceTies } from './service-ties.ts'
 
-/** Tasks that are known to listen. Those in `moved` and `bySlot` have the service's current container spec. */
+/**
+ * Tasks whose listening ports are known, to serve as models for a new task. Those in `moved` and `bySlot` have the service's current
+ * container spec.
+ */
 interface Listeners {
   readonly running: Task | undefined
   /** a task that listens, but not on its predecessor's ports */
@@ -19,7 +22,7 @@ interface Listeners {
   readonly bySlot: ReadonlyMap<string, Task | undefined>
 }
 
-/** An instance serves the new tasks of one service in one reconciliation. */
+/** Create one instance per service and reconciliation, because it caches what it reads about the service's tasks. */
 export class AwaitedPorts {
   readonly #view: StoreView
   readonly #service: Service
@@ -33,7 +36,7 @@ export class AwaitedPorts {
     this.#routePorts = routePorts
   }
 
-  /** The field for the new task. It is left out if the predecessor's worker is too old to tell its ports. */
+  /** The `awaitedPorts` of a new task. The field is left out if the predecessor's worker is too old to report listening ports. */
   of({ predecessorId }: TaskOrigin): Pick<Task, 'awaitedPorts'> {
     const { spec, httpRole } = this.#service
     if (isJob(spec) || httpRole === 'proxy') return {}
@@ -48,8 +51,8 @@ export class AwaitedPorts {
     // An added replica has no predecessor, but must not get traffic too early either.
     if (!predecessor) return running
     if (this.#hasSameProgram(predecessor)) return predecessor
-    // After a rollback, an earlier task of the slot shows the ports. And once a task has waited for the wrong ports, other slots use its
-    // actual ports.
+    // The predecessor runs another program, so prefer a task with the current container spec: an earlier task of this slot, which exists
+    // after a rollback, or else a task of any slot that turned out to listen on other ports than expected.
     return bySlot.get(slotKey(predecessor)) ?? moved ?? predecessor
   }
 

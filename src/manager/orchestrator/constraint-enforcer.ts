@@ -74,8 +74,8 @@ function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonl
   return tasks
     .toSorted((a, b) => (isOlder(a, b) ? -1 : 1))
     .filter((task) => {
-      // If an update changes only the placement, tasks whose nodes meet the new constraints are kept. The specs of
-      // these tasks still contain the old constraints, so the service's constraints count here.
+      // Check the service's current constraints, not the task's. If an update changes only the placement, tasks on nodes that meet the new
+      // constraints are kept, and their specs still contain the old ones.
       const service = view.get('service', task.serviceId)
       const placement = ((service && asJob(service).spec.TaskTemplate) ?? task.spec).Placement
       if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsUpdate(view, task, node)) return true

@@ -12,7 +12,7 @@ import { handOver, hasNoNode, isPrepared, preparationOf } from './handover.ts'
 import { leavesInTurn } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** A drain must end even if the service never starts on another node. */
+/** After this time without progress, the remaining replicas stop anyway. A drain must end even if the service starts on no other node. */
 const DEADLINE_MS = 5 * 60_000
 /** Polling interval: any task of the service may let the next replica move, and most task changes trigger no reconciliation. */
 const LOOK_MS = 1_000
@@ -23,7 +23,10 @@ interface Move {
   readonly successor: Task | undefined
 }
 
-/** @returns the slots, with those that a drain is moving marked as busy */
+/**
+ * Stops the replicas on drained nodes whose turn has come.
+ * @returns `slots`, in which every slot that a drain is moving is marked as `busy`
+ */
 export function stepDrain(plan: ServicePlan, slots: readonly StandingSlot[]): readonly StandingSlot[] {
   const moves = slots.flatMap((slot): readonly Move[] => {
     const old = slot.live.find((task) => leavesInTurn(plan, slot, task))
@@ -56,7 +59,7 @@ function isComing({ live }: StandingSlot): boolean {
   return !live.some(serves) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
 }
 
-/** A replacement task that is past its start. In a slot that does not serve, it has failed or takes no traffic. */
+/** Whether the task has replaced another and is no longer starting. If its slot does not serve, the task has failed or takes no traffic. */
 function isNewcomer(task: Task): boolean {
   return task.origin?.kind === 'restart' && !isStarting(task)
 }
@@ -66,7 +69,10 @@ function lastMoveMs(slots: readonly StandingSlot[]): number {
   return moved.reduce((lastMs, { meta }) => Math.max(lastMs, parseTime(meta.updatedAt)), 0)
 }
 
-/** The deadline counts from the drain or from the last completed move, so that it does not depend on the number of replicas. */
+/**
+ * Whether the drain has made no progress for too long. The deadline counts from the start of the drain or from the last completed move, so
+ * that it does not depend on the number of replicas.
+ */
 function isOverdue(plan: ServicePlan, node: Node | undefined, movedMs: number): boolean {
   const { Labels, TaskTemplate } = plan.service.spec
   const startPeriodMs = (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6

@@ -12,7 +12,10 @@ import { startsAtMs } from '../tasks/restart-backoff.ts'
 import { hasEnded, isRunning, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** `needs-end`: the successor needs the old task's address or resources, so it cannot be prepared further until that task ends. */
+/**
+ * How far a successor is prepared. `needs-end` means that it needs the old task's address or resources, so it cannot be prepared further
+ * until that task ends.
+ */
 export type Preparation = 'prepared' | 'needs-end' | 'preparing' | 'no-node' | 'no-image'
 
 export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
@@ -56,7 +59,7 @@ export function dismiss(plan: ServicePlan, task: Task): readonly Change[] {
 
 /**
  * Whether the task's start time is still ahead; the plan then schedules another pass for that time. If the clock was set back after the
- * task's creation, the start time is not valid, because it may be hours away.
+ * task's creation, the start time is ignored, because it may be hours away.
  */
 export function isDelayed(plan: ServicePlan, task: Task): boolean {
   if (task.desiredState !== 'ready' || isFromTheFuture(parseTime(task.meta.createdAt), plan.nowMs)) return false

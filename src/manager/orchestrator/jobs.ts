@@ -35,7 +35,10 @@ function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[
   return current
 }
 
-/** Two runs of a migration never overlap, so the next one also waits for a task that a user has stopped. */
+/**
+ * Whether the job is a migration and a task of an earlier run may still be running. Two runs must never overlap, so the next run waits even
+ * for a task that a user has told to stop.
+ */
 function awaitsEarlierRun(plan: ServicePlan, tasks: readonly Task[]): boolean {
   const iteration = plan.service.jobStatus?.iteration ?? 0
   return tasks.some((task) => {
@@ -44,7 +47,10 @@ function awaitsEarlierRun(plan: ServicePlan, tasks: readonly Task[]): boolean {
   })
 }
 
-/** Starts no task. A running task may finish, because it may be a migration, unless its run was stopped or has timed out. */
+/**
+ * Reconciles a job that must start no task. A running task may finish, because it may be a migration, unless its run was stopped or has
+ * timed out.
+ */
 export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): void {
   const isOver = currentRun(plan.service)?.outcome !== undefined
   for (const task of currentTasks(plan, tasks).filter(isLive)) {

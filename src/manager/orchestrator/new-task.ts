@@ -12,7 +12,7 @@ const MAX_DETAIL = 200
 
 export interface NewTask {
   readonly id: string
-  /** the store's index; undefined for a task that is only used in a dry run */
+  /** The store's current index, which orders tasks by creation. undefined for a task that is only used in a dry run. */
   readonly index?: number
   readonly slot: number
   /** the node on which a global service needs the task; empty if the scheduler chooses the node */
@@ -23,7 +23,7 @@ export interface NewTask {
   readonly startAfter?: string
   /** how many of the slot's previous tasks have failed in a row */
   readonly failures?: number
-  /** the old task of the slot runs on until this one is prepared */
+  /** True if the slot's old task keeps running until this one is prepared. */
   readonly followsPredecessor?: boolean
 }
 

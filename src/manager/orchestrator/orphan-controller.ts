@@ -29,7 +29,8 @@ export class OrphanController implements Controller {
       const wasDown = old?.kind === 'node' && old.status.state === 'down'
       if (next?.kind !== 'node' || next.status.state === 'down' || wasDown) yield event.id
     } else if (next?.kind === 'task' && next.nodeId && mayRun(next)) {
-      // The task was assigned while its node was being removed. An attachment has its node even before that.
+      // The task's node may be gone if it was removed while the task was being assigned. The same holds for the attachment of a plain
+      // container, which has its node from its creation on.
       if (!view.get('node', next.nodeId)) yield next.nodeId
     }
   }

@@ -88,7 +88,10 @@ function standsInFor(plan: ServicePlan, task: Task): boolean {
   return !done && !ended && !lostNode && !plan.isDirty(task)
 }
 
-/** Whether this task makes a successor in its slot unnecessary. A paused update does not retry next to an old task that works. */
+/**
+ * Whether this task makes it unnecessary to restart another task of its slot. During a paused update, an old task that still serves is
+ * enough, so the failed new task is not restarted beside it.
+ */
 function makesNeedless(plan: ServicePlan, task: Task): boolean {
   const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && serves(task) && !plan.hasLostNode(task)
   return outlastsUpdate || standsInFor(plan, task)
@@ -173,8 +176,9 @@ function backoffAfter(
 
 /**
  * Returns the id of the update to which the task's successor belongs, if any. If the task is outdated, its successor has the new spec and
- * belongs to the current update, even if the update has not reached the slot yet. If a task of an update ends before its turn, or ends
- * because of its node before it has run, its successor belongs to the same update, so that the update waits for the successor.
+ * belongs to the current update, even if the update has not reached the slot yet. If a task that an update created ends while its
+ * predecessor still runs, or ends because of its node before it has run, its successor belongs to the same update, so that the update waits
+ * for the successor.
  */
 function inherited(plan: ServicePlan, task: Task, changesNode: boolean): { readonly updateId?: string } {
   if (plan.isDirty(task)) {
@@ -195,15 +199,15 @@ function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
   return `task ${task.id} ${task.status.state}${error ? `: ${error}` : ''}`
 }
 
-/** Whether the task may still be running, and its node or the node's witness can report its end. */
+/** Whether the task may still be running, and its node or, during a shutdown, the node's swarmd-net can report its end. */
 function isStopping(plan: ServicePlan, task: Task): boolean {
   const node = plan.node(task.nodeId)
   return mayRun(task) && (!isDown(node) || node?.stoppingTaskIds?.includes(task.id) === true)
 }
 
 /**
- * Returns when the successor starts at the latest. After the predecessors' drain time, pre_stop and grace period, and some time to kill them, the
- * successor starts even if no worker has reported their end.
+ * The time at which the successor starts even if no worker has reported the end of its predecessors. It allows for their drain time,
+ * `pre_stop` hook and grace period, and for some time to kill them.
  */
 export function startsAtLatestMs(successor: Task, predecessors: readonly Task[]): number {
   const stopMs = (task: Task) =>
@@ -214,7 +218,8 @@ export function startsAtLatestMs(successor: Task, predecessors: readonly Task[])
 /** Raises the task's desired state from READY to RUNNING when its delay is over and the previous tasks have stopped. */
 export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (isDelayed(plan, task)) return false
-  // The update order may have changed to start-first after the task was placed, possibly on the old task's resources.
+  // A successor that was prepared for stop-first is discarded if the order has since changed to start-first, because it may have been
+  // placed on resources that the old task still uses.
   const isOutOfOrder = awaitsTurn(slot, task) && plan.startsFirst && !isMovingIn(plan.service, task)
   if (isOutOfOrder || isSecondSuccessor(plan, slot, task)) {
     plan.add(...dismiss(plan, task))
@@ -246,7 +251,10 @@ function isSecondSuccessor(plan: ServicePlan, slot: Slot, task: Task): boolean {
   return !isJob(plan.service.spec) && !plan.isDirty(task) && slot.live.some((other) => other !== task && isAhead(other))
 }
 
-/** Hands over as soon as the successor is prepared: the rebalancer has already limited the number of parallel moves. */
+/**
+ * If a rebalancing has created the successor, stops the old task as soon as the successor is prepared. There is no turn to wait for,
+ * because the rebalancer has already limited the number of parallel moves.
+ */
 function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
   const old = slot.live.filter(isRunning)
   const isPlainMove = isMovingIn(plan.service, successor) && old.every((task) => standsInFor(plan, task))
@@ -255,7 +263,7 @@ function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
   return true
 }
 
-/** Whether a task that has lost its node may run on for a while, because the node is only drained and a successor will come. */
+/** Whether a task that must leave its node may run on for a while, because the node is only drained and the task will get a successor. */
 function mayLinger(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const { service } = plan
   if (slot.nodeId !== '' || isJob(service.spec) || isDown(plan.node(task.nodeId))) return false
@@ -267,7 +275,7 @@ function movesFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
   return plan.startsFirst && !isBeforeTurn(task) && mayLinger(plan, slot, task)
 }
 
-/** Whether a task on a drained node keeps running until its successor is prepared and it is its turn (drain-turns.ts). */
+/** Whether a task on a drained node keeps running until its successor is prepared and drain-turns.ts lets its slot move. */
 export function leavesInTurn(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (!plan.preparesFirst || !isRunning(task) || !plan.hasLostNode(task)) return false
   if (slot.live.some((other) => other !== task && isRunning(other))) return false

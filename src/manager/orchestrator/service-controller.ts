@@ -32,7 +32,7 @@ export class ServiceController implements Controller {
   readonly #allocator: Allocator | undefined
   readonly #scheduler: Scheduler | undefined
 
-  /** Without an allocator or a scheduler, tasks get their addresses or nodes after their creation. */
+  /** With an `allocator` and a `scheduler`, new tasks can get their addresses and nodes in the transaction that creates them. */
   constructor(ties: ServiceTies, allocator?: Allocator, scheduler?: Scheduler) {
     this.#ties = ties
     this.#allocator = allocator
@@ -97,7 +97,8 @@ export class ServiceController implements Controller {
   }
 
   #decide(view: StoreView, service: Service, tasks: readonly Task[], context: ReconcileContext): Decision {
-    // A service with swarm-cronjob labels may stop being a job. The tasks of its runs are then removed.
+    // A service that is a job only by its swarm-cronjob labels stops being one when they are removed. The tasks of its runs are then
+    // removed.
     const ofRuns = isJob(service.spec) ? [] : tasks.filter((task) => task.jobIteration !== undefined)
     if (ofRuns.some((task) => task.desiredState !== 'remove'))
       return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
@@ -148,7 +149,10 @@ function* nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView):
   }
 }
 
-/** Whether the node violates the service's new constraints. The task is then outdated, even if it was kept when they changed. */
+/**
+ * Whether the node violates the service's new constraints. The task is then outdated, even if its node still met them at the time of the
+ * update.
+ */
 function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || service.specVersion === task.specVersion) return false
@@ -157,8 +161,8 @@ function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean 
 }
 
 /**
- * Yields the task's service if the change requires a decision. Most changes do not, for example when the task was assigned or its image was
- * pulled, unless an old task waits for that.
+ * Yields the task's service if the change requires a decision. Most changes require none, such as the task's assignment or the pull of its
+ * image. They matter only if an old task keeps running until this one is prepared.
  */
 function* taskConcerns(old: Task | undefined, next: Task | undefined, view: StoreView): Iterable<string> {
   if (!next) {
@@ -172,7 +176,10 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId
 }
 
-/** Whether a running task has reported something that an update may be waiting for: its readiness or its next image. */
+/**
+ * Whether a running task has reported something that an update may be waiting for: a change of its readiness, or the result of prefetching
+ * its successor's image.
+ */
 function hasNews({ status: old }: Task, { status: next }: Task): boolean {
   return old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)
 }

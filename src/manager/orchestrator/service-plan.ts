@@ -109,7 +109,10 @@ export class ServicePlan {
     return isMigration(this.#view, this.service)
   }
 
-  /** A running migration keeps its node, is never outdated, and ignores a shutdown. `pre_start` steps have their rules in step-job.ts. */
+  /**
+   * Whether the task is a running migration, which keeps its node, never counts as outdated, and is not told to shut down. False for the
+   * task of a `pre_start` step, whose rules are in step-job.ts.
+   */
   isRunningMigration(task: Task): boolean {
     return !task.standsFor && isRunningMigration(this.#view, task)
   }
@@ -130,7 +133,7 @@ export class ServicePlan {
     return this.#startsFirst
   }
 
-  /** Whether a stop-first successor is prepared before the old task stops. */
+  /** Whether the cluster's feature level allows a stop-first update to prepare the successor before the old task stops. */
   get preparesFirst(): boolean {
     return hasFeature(this.#cluster, 'safeUpdates')
   }

@@ -92,8 +92,8 @@ function problemOf(view: StoreView, service: Service): Problem | undefined {
 }
 
 /**
- * Whether the refused task may still get a node without help from the user: old tasks do not run, another task is about
- * to start or stop, or a slot has two running tasks, of which one will be stopped.
+ * Whether the refused task may still get a node without help from the user: no old task is running, another task is about to start or stop,
+ * or a slot has two running tasks, of which one will be stopped.
  */
 function mayGoOn(tasks: readonly Task[], refused: Task): boolean {
   if (!tasks.some((task) => isRunning(task) && task.specVersion !== refused.specVersion)) return true

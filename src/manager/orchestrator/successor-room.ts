@@ -12,13 +12,15 @@ import { isPaused } from '../tasks/update-run.ts'
 import { newTask } from './new-task.ts'
 import type { VolumeTies } from './service-ties.ts'
 
-/** Serves one service during one pass. A successor that fits reserves its resources, so that two never count on the same ones. */
+/**
+ * Create one instance per service and pass. It reserves the resources of each successor that fits, so that no two count on the same ones.
+ */
 export class SuccessorRoom {
   readonly #view: StoreView
   readonly #service: Service
   readonly #volumes: VolumeTies
   readonly #infos = new Map<string, NodeInfo>()
-  /** by slot: the successor that has reserved resources */
+  /** For each slot key, the successor for which resources are reserved, and the node on which they are reserved. */
   readonly #booked = new Map<string, { readonly task: Task; readonly info: NodeInfo }>()
   #hasBookedWaiting = false
 
@@ -28,7 +30,10 @@ export class SuccessorRoom {
     this.#volumes = volumes
   }
 
-  /** Reserves resources for a task with the current spec in place of `old`. @returns why no node fits; undefined if one does */
+  /**
+   * Reserves resources for a task with the current spec in place of `old`.
+   * @returns why no node fits; undefined if one does
+   */
   claim(old: Task): string | undefined {
     this.#bookWaiting()
     const earlier = this.#booked.get(slotKey(old))
@@ -56,7 +61,7 @@ export class SuccessorRoom {
     return volume ? `; \`swarmctl volume move ${volumeReference(this.#view, volume)} NODE\` moves its data` : ''
   }
 
-  /** Successors from earlier passes may still be waiting for the resources of their predecessors. */
+  /** Reserves resources for the successors that earlier passes have created and that still wait for a node. */
   #bookWaiting(): void {
     if (this.#hasBookedWaiting) return
     this.#hasBookedWaiting = true
@@ -80,7 +85,7 @@ export class SuccessorRoom {
     return false
   }
 
-  /** The slot's own node comes first, so that most updates read no other node. */
+  /** The nodes that the task could get. The old task's node (`home`) comes first, so that most updates need to read no other node. */
   *#candidates(task: Task, home: Node | undefined): Iterable<NodeInfo> {
     if (home) yield this.#infoOf(home)
     if (task.slot === 0) return
@@ -121,8 +126,8 @@ export class SuccessorRoom {
   }
 
   /**
-   * What the task's slot still holds on the node after the update of another service. Without this, two services that exchange their nodes
-   * or ports would wait for each other.
+   * If the task belongs to another service that is being updated, returns it with only the resources and ports that it will still hold
+   * after that update, or undefined if it will leave the node. Otherwise two services that swap nodes or ports would wait for each other.
    */
   #lastingPart(task: Task, node: Node): Task | undefined {
     const owner = this.#view.get('service', task.serviceId)

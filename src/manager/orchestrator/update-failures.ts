@@ -22,7 +22,7 @@ import { isUnderWay, progressOf } from '../tasks/update-run.ts'
 import { isPrepared } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 
-/** Whether the task has ended by itself. Exit code 0 counts too, because a service's tasks should run until they are told to stop. */
+/** Whether the task has ended without being told to. Exit code 0 is a failure too, because a service's tasks should run until stopped. */
 export function hasFailed(task: Task): boolean {
   return hasExited(task) && !isEndedByNode(task) && !task.isRetriedElsewhere
 }

@@ -1,5 +1,6 @@
-// Decides whether an update must hold: it stops no further serving task while a new task is down. It never holds with the failure action
-// `continue` or with unlimited parallelism, or while the share of slots that are down is within the allowed failure ratio.
+// Decides whether an update must hold. While one of its new tasks is down, an update stops no further task that serves. It never holds with
+// the failure action `continue` or with unlimited parallelism, or while the share of slots that are down is within the allowed failure
+// ratio.
 
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
@@ -20,7 +21,10 @@ export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): 
   return total > 0 && down.length / total > maxFailureRatio ? down[0] : undefined
 }
 
-/** A task that is starting for the first time does not count as down: the updater already counts it against the parallelism. */
+/**
+ * The slot's new task, if it is down. A task that is starting for the first time does not count, because the updater already counts it
+ * against the parallelism.
+ */
 function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | undefined {
   if (standing.length === 0 || standing.some(serves)) return undefined
   const { task, ended } = slotCondition(tasks, { nowMs: plan.nowMs, isNodeDown: (id) => isDown(plan.node(id)) })

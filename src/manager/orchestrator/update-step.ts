@@ -1,5 +1,5 @@
 // One pass of the updater over the slots of a service: which old tasks stop now, and which new ones are created. With stop-first, the
-// successors of the next slots are prepared while the current ones start, so that their pull adds no time (handover.ts).
+// successors of the next slots are prepared while the current ones start, so that pulling their image adds no time (handover.ts).
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
@@ -90,7 +90,10 @@ export class UpdateStep {
     for (const changes of this.#changes) this.#plan.add(...changes)
   }
 
-  /** Slots that serve no traffic go first, since they cause no downtime. Slots without a node go last, since they may never get one. */
+  /**
+   * Updates as many slots as the parallelism allows. Slots that serve no traffic go first, since they cause no downtime. Slots without a
+   * node go last, since they may never get one.
+   */
   advance(): void {
     this.tidy()
     const { parallelism } = this.#settings
@@ -123,7 +126,8 @@ export class UpdateStep {
     const clean = slot.standing.filter((task) => !dirty.includes(task))
     const made = newest(slot.tasks.filter((task) => task.origin?.updateId === this.#runId))
     const settled = made ? this.#follow(slot, made) : []
-    // Count such a slot against the parallelism too: a drain or an earlier update has stopped its old task, so it is down.
+    // A slot also counts against the parallelism if a drain or an earlier update has stopped its old task and the successor is still
+    // starting, because the slot is down meanwhile.
     const isTakingOver = (task: Task): boolean =>
       (task.turnAt !== undefined || task.origin?.kind === 'update') &&
       !isBeforeTurn(task) &&
@@ -245,7 +249,7 @@ export class UpdateStep {
     return isTried && tried.status.state === 'complete' ? dirty : []
   }
 
-  /** Follows a stop-first successor whose old task still runs. */
+  /** Checks how far a stop-first successor is prepared while its old task still runs, and queues the handover if it is ready. */
   #prepare(old: readonly Task[], successor: Task): void {
     const plan = this.#plan
     const stage = preparationOf(plan, successor)
@@ -257,7 +261,8 @@ export class UpdateStep {
     }
     if (stage === 'preparing' && isOverdue(plan, successor, this.#progressDeadlineMs)) return
     this.#preparing++
-    // Without a node, hand over after a short wait: another waiting task may hold the resources, as when two services swap nodes.
+    // If the successor has no node, stop the old task anyway after a short wait. Another waiting task may hold the resources that the
+    // successor needs, as when two services swap nodes.
     const givesWayMs = endOfWait(parseTime(successor.meta.updatedAt), ROOM_RETRY_MS, plan.nowMs)
     if (stage === 'no-node' && givesWayMs > plan.nowMs) plan.lookAgainAt(givesWayMs)
     else if (stage !== 'preparing') this.#prepared.push({ old, successor })

@@ -41,7 +41,7 @@ export class JoinWatch implements Controller {
     // Either no rebalancing is due for this node, or the node has not connected to this leader yet: after an election,
     // a node is at first neither ready nor down.
     if (due === undefined || node.status.state !== 'ready') return NOTHING
-    // Waits before moving tasks, so that a node that keeps disconnecting does not cause moves again and again.
+    // Wait before moving tasks, so that a node that keeps disconnecting does not cause moves again and again.
     const { afterMs } = rebalanceSettings(view.cluster()?.spec)
     const { nowMs } = context
     if (due === ABSENT) {

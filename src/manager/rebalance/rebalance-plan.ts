@@ -14,7 +14,7 @@ import { movableTasks, obstacleOf } from './rebalance-rules.ts'
 const MAX_MOVES = 1_000
 
 export interface PlanRequest {
-  /** sorted by id, because the moves are applied in this order */
+  /** The services to rebalance, sorted by id, because their moves are applied in that order. */
   readonly services: readonly Service[]
   /** ids of the target nodes; empty: any node */
   readonly onto: readonly string[]
@@ -31,7 +31,7 @@ export interface ServiceMoves {
 
 /**
  * Yields the planned moves service by service, and undefined where the caller may pause the computation.
- * @param map the caller's map; afterwards it contains the planned moves
+ * @param map the current distribution of tasks over the nodes. The planned moves are added to it.
  */
 export function* planMoves(
   view: StoreView,

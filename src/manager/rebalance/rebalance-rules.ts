@@ -12,7 +12,7 @@ import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isHeldByData } from './rebalance-volumes.ts'
 
 export type Obstacle =
-  /** `never`: waiting does not help. `not-now`: the service can be rebalanced later. */
+  /** Why a service cannot be rebalanced. With `never`, waiting does not help; with `not-now`, the service can be rebalanced later. */
   { readonly kind: 'never'; readonly reason: string } | { readonly kind: 'not-now'; readonly reason: string }
 
 /**

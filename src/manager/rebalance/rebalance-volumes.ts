@@ -25,8 +25,10 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
 }
 
 /**
- * Whether the task must stay because of its data. Moving volumes that take other tasks along would not balance the nodes. A reader stays
- * with its writer. And the replica with the oldest data never leaves it behind, because a scale-down keeps that replica.
+ * Whether the task must stay on its node because of its data. That is so in three cases:
+ * - It reads a volume that another service writes, so it stays with that writer.
+ * - It is the replica with the oldest data. It must not leave that data behind, because a scale-down keeps this replica.
+ * - Moving its volumes would take other tasks along, which would not balance the nodes.
  */
 export function isHeldByData(view: StoreView, task: Task): boolean {
   const mounts = trackedMounts(view, task)

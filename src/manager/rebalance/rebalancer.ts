@@ -1,8 +1,7 @@
-// Applies rebalancings: starts moves up to the limit of simultaneous moves, and ends a rebalancing when no move
-// improves the distribution or a move has failed. A move creates a new task in the same slot on another node. With
-// start-first, the old task runs on until the new task runs, and with stop-first until it is prepared. The orchestrator then stops the old task. If the
-// rebalancing is stopped before that, the orchestrator stops the new task. All state is in the store. The controller
-// has a single key, because one pass handles all rebalancings.
+// Applies rebalancings: starts moves up to the limit of simultaneous moves, and ends a rebalancing when no move improves the distribution
+// or a move has failed. A move creates a new task in the same slot on another node. The old task keeps running until the new task runs
+// (start-first) or is prepared (stop-first). The orchestrator then stops the old task. If the rebalancing is stopped before that, the
+// orchestrator stops the new task. All state is in the store. The controller has a single key, because one pass handles all rebalancings.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
@@ -38,7 +37,7 @@ type Rebalanced = Service & { readonly rebalance: Rebalance }
 export class Rebalancer implements Controller {
   readonly name = 'rebalancer'
   readonly #active = new Set<string>()
-  /** built when a rebalancing needs it, then kept up to date with events */
+  /** The distribution of tasks over the nodes. It is built when a rebalancing needs it, and then kept up to date with events. */
   #map: ClusterMap | undefined;
 
   *start(view: StoreView): Iterable<string | undefined> {
@@ -114,7 +113,8 @@ class Pass {
     this.#places += underWay.length
     this.#underWay.push(...underWay)
     if (lookAgainAtMs !== undefined) this.#lookAgainAt(lookAgainAtMs)
-    // A volume move replaces the task on its own and has no time limit, so only count it as a move in progress.
+    // While a volume of the service moves, only count that as a move in progress. The volume's move replaces the task by itself, and has no
+    // time limit.
     if (movingVolume(this.#view, service)) this.#places++
     else this.#waiting.push({ service, account })
   }

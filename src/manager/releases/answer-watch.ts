@@ -1,4 +1,5 @@
-// While a release runs, gets the response counts of old and new tasks from the proxies, for services with a label that limits 5xx.
+// While a release runs, gets the response counts of old and new tasks from the proxies, for services whose label limits the increase of 5xx
+// responses.
 
 import type { StreamRequest } from '../../api/dispatcher.ts'
 import { type AnswerCounts, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
@@ -22,7 +23,10 @@ export interface AnswerWatchOptions {
   readonly log: Log
 }
 
-/** The old tasks' responses from this long before the release count too, because the first old tasks stop at once. */
+/**
+ * The baseline includes the old tasks' responses from this period before the release, because the first old tasks stop as soon as it
+ * begins.
+ */
 const BASELINE_MS = 300_000
 /** The longest that a release waits for a proxy to catch up with its access log. */
 const CATCH_UP_MS = 15_000

@@ -17,12 +17,17 @@ import { partialRelease } from './partial-release.ts'
 import { returnBase } from './return-point.ts'
 import type { StepWatches } from './step-watches.ts'
 
-/** Storing progress rewrites all steps, so the minimum time between two writes grows with the number of steps. */
+/**
+ * The minimum time between two writes of a release's progress, per step. It grows with the number of steps, because each write stores all.
+ */
 const REST_MS_PER_STEP = 1
-/** Limits for the steps' reasons, so that a release fits into one transaction together with the next release. */
+/** Length limits for the steps' `reason` texts, so that a release fits into one transaction together with the next release. */
 const REASON_CHARACTERS = { each: 1_000, all: 100_000 }
 
-/** @param release the newest of its stack. A failed release continues as soon as its failed services have recovered. */
+/**
+ * Advances the release. A failed release continues as soon as its failed services have recovered.
+ * @param release the newest release of its stack
+ */
 export function applyRelease(
   view: StoreView,
   release: Release,
@@ -49,7 +54,8 @@ export function applyRelease(
     state === 'applied' || (state === 'waiting' && !next.held.has(service))
   const isLate = deadlineMs <= nowMs
   const late = `not converged after ${formatDuration(release.timeoutMs * 1e6)}`
-  // At the time limit, waiting steps fail only in an all-or-nothing release, because a step that fails before it is applied never resumes.
+  // At the time limit, applied steps fail. Waiting steps fail only if the release rolls back on failure, because a step that fails before
+  // it is applied never resumes.
   const isCut = (step: ReleaseStep): boolean =>
     isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
   const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step)))
@@ -72,7 +78,10 @@ export function applyRelease(
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }
 }
 
-/** An all-or-nothing release continues despite a hotfix to a service that the release does not change. */
+/**
+ * Whether the release continues despite an outside change. It does if it would roll back on failure, and the change has only updated
+ * services that the release leaves as they are.
+ */
 function outlastsChange(observation: Observation): boolean {
   const { release, services, rollsBack } = observation
   const others = release.steps.filter(({ action, service }) => action !== 'keep' || !services.has(service))

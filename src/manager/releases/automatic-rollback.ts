@@ -14,7 +14,10 @@ import { returnPoint, withScale } from './return-point.ts'
 
 const MAX_NAMED = 3
 
-/** One transaction ends the failed release and stores the next one. @param base from `returnBase` */
+/**
+ * One transaction ends the failed release and stores the next one.
+ * @param base the release to return to, from `returnBase`
+ */
 export function startAutomaticRollback(
   view: StoreView,
   failed: Release,

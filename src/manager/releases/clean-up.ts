@@ -19,7 +19,7 @@ import { replaced } from './new-release.ts'
 import { actingRights } from './step-writes.ts'
 
 const KINDS = ['secret', 'config', 'network'] as const
-/** A caller's proposer adds a check to each removal, and all must fit into a transaction. */
+/** Limited so that the removals fit into one transaction, even after the rbac check has added a version check to each of them. */
 const REMOVALS_PER_TRANSACTION = 80
 const REASON_CHARACTERS = 200
 
@@ -38,7 +38,7 @@ export function surplusObjects(view: StoreView, wanted: WantedStack, { Stack, Ac
     .map(({ id }) => id)
 }
 
-/** What a release stores of `DeployRequest.CleanUp`. Objects that are gone, or not the stack's, are left out. */
+/** Turns the ids of `DeployRequest.CleanUp` into the release's `cleanUp` list. Objects that are gone, or not the stack's, are left out. */
 export function cleanUpOf(view: StoreView, stack: string, ids: readonly string[] = []): Pick<Release, 'cleanUp'> {
   const cleanUp = KINDS.flatMap((kind) =>
     [...new Set(ids)].sort(compareText).flatMap((id): readonly CleanedObject[] => {
@@ -60,7 +60,10 @@ export function cleanUpRelease(view: StoreView, stack: string, context: Reconcil
   return { transactions: [removals.length > 0 ? withStepRecord(view, release, transaction, context) : transaction] }
 }
 
-/** @returns the list as it is after the removals. Objects that the stack or a release still needs are dropped from it. */
+/**
+ * Builds the next batch of removals.
+ * @returns the `removals`, and in `cleanUp` the updated `objects`, without those that the stack or a release still needs
+ */
 export function nextRemovals(
   view: StoreView,
   stack: string,

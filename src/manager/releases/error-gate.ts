@@ -15,10 +15,16 @@ export type ErrorVerdict =
 
 /** minimum sample size, for the old tasks and for the new ones */
 const MIN_REQUESTS = 20
-/** A difference must reach this many standard errors. The check runs every second, so a lower threshold would fire by chance. */
+/**
+ * The increase of the 5xx rate must be at least this many standard errors. The check runs every second, so a lower threshold would be
+ * reached by chance.
+ */
 const MIN_DEVIATIONS = 3
 
-/** undefined if the step's 5xx rate is not checked. A rollback is never checked, because it is the remedy. */
+/**
+ * By how much the step may raise its service's 5xx rate; undefined if the rate is not checked. A rollback is never checked, because it is
+ * the remedy.
+ */
 export function allowedIncrease(view: StoreView, release: Release, step: ReleaseStep): number | undefined {
   if (release.cause !== 'deploy' || step.action !== 'update') return undefined
   return settingValue(SERVICE.max5xxIncrease, revisionsIn(view, release).get(step.service)?.spec.Labels)

@@ -26,7 +26,7 @@ export interface Observation {
 
 export interface EvaluatedSteps {
   readonly steps: readonly ReleaseStep[]
-  /** Infinity: only an event changes the result */
+  /** When to evaluate the steps again; Infinity if only an event of the store can change the result. */
   readonly nextLookMs: number
 }
 
@@ -104,7 +104,10 @@ export function inState(
   return { ...step, state, ...(reason && { reason }) }
 }
 
-/** The services whose steps have failed or wait for a failed step. A service that waits for one would keep the release open forever. */
+/**
+ * The services whose steps have failed or wait for a failed step. A step whose tasks wait for one of these services must fail too, or the
+ * release would never end.
+ */
 function failedOrHeldBack({ view, release }: Observation): ReadonlySet<string> {
   const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
   if (lost.size === 0 || isRestoring(release.cause)) return lost
@@ -126,7 +129,10 @@ function failsItsFirstCheck({ status }: Task): boolean {
   return status.state === 'starting' && status.cause !== undefined
 }
 
-/** Reads the service's `releaseId`, not the step's state: the id is written together with the spec, the step's state only later. */
+/**
+ * Whether the step has given the service its spec. This reads the service's `releaseId`, which is written together with the spec, and not
+ * the step's state, which is written later.
+ */
 function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId }: Service): boolean {
   return action === 'keep' || !asker || releaseId === id
 }

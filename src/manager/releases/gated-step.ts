@@ -20,12 +20,12 @@ export interface GateObservation {
 }
 
 /**
- * The step's next state; undefined if the states of the tasks decide it. A step that is `applied` must be evaluated again without an event.
- * The reason of a step that is `done` is a warning.
+ * Returns the step in its next state, or undefined if the states of the tasks alone decide it. If the result is `applied`, the caller must
+ * poll, because no event announces a change. If it is `done`, its `reason` is a warning for the user.
  */
 export function gatedStep(step: ReleaseStep, observation: GateObservation): ReleaseStep | undefined {
   const { view, release, service, hasConverged, nowMs } = observation
-  // Such a step stays failed: responses are no longer counted after the release has ended, so no recovery could be seen.
+  // A step that failed for its 5xx rate stays failed: responses are not counted after the release has ended, so no recovery could be seen.
   if (step.hasTooMany5xx) return step
   const hasFailed = step.state === 'failed'
   if (hasFailed && !hasConverged) return undefined

@@ -7,13 +7,16 @@ import { isScoped } from '../rbac/scoped-view.ts'
 import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** A forced update does not count as a difference, because a rollback must not restart tasks for it. */
+/**
+ * How a service differs from a revision. A forced restart (`service update --force`) counts as `none`, because a rollback must not restart
+ * tasks to undo it.
+ */
 export type Difference = 'none' | 'scale' | 'other'
 
 const REVISIONS = new WeakMap<readonly string[], ReadonlyMap<string, Revision>>()
 const DIFFERENCES = new WeakMap<Revision, { readonly specVersion: number; readonly difference: Difference }>()
 
-/** The services that releases consist of, by name. */
+/** The stack's services by name, except those that no release contains: the jobs of `pre_start` steps, and the HTTP proxy. */
 export function releasedServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
   const services = view.servicesOfStack(stack).filter(({ preStartOf, httpRole }) => !preStartOf && httpRole !== 'proxy')
   return new Map(services.map((service) => [service.spec.Name ?? '', service]))
@@ -24,7 +27,7 @@ export function revisionsIn(
   view: StoreView,
   { revisionIds }: Pick<Release, 'revisionIds'>,
 ): ReadonlyMap<string, Revision> {
-  // Do not cache for a scoped view, or one caller could get what another sees.
+  // Do not cache for a view that is limited to one caller's rights, or a caller could get revisions that only another caller may see.
   const cache = isScoped(view) ? undefined : REVISIONS
   const known = cache?.get(revisionIds)
   if (known) return known
@@ -43,7 +46,7 @@ export function differenceOf(service: Service, revision: Revision): Difference {
   return found
 }
 
-/** Whether the updater has undone the service's last update. A user's rollback leaves a previous spec. */
+/** Whether the updater has automatically rolled back the service's last update. Unlike a user's rollback, that leaves no `previousSpec`. */
 export function hasRolledBackItself({ updateStatus, previousSpec }: Service): boolean {
   return previousSpec === undefined && updateStatus?.State?.startsWith('rollback') === true
 }

@@ -26,7 +26,7 @@ export interface Draft
   readonly contents: readonly Content[]
 }
 
-/** A revision that no release uses is reused only up to this age, which is far below the age at which it is removed. */
+/** A revision that no release uses is reused only up to this age. That is far below the age at which trim-history.ts removes it. */
 const FRESH_MS = 60_000
 /** Leaves room for the checks of the caller's rights and of the stack's exceptions. */
 const MAX_CHANGES = MAX_CHANGES_PER_ENTRY - 10
@@ -34,7 +34,7 @@ const MAX_CHANGES = MAX_CHANGES_PER_ENTRY - 10
 /**
  * The next transaction for storing the release. A large release needs several: the first ones store only revisions, so call again until the
  * release exists. The last one also ends the running release.
- * @param ended the final form of the running release; by default it is marked as overtaken
+ * @param ended the final form of the running release; by default it is marked as `overtaken` by the new one
  */
 export function nextTransaction(
   view: StoreView,
@@ -83,7 +83,10 @@ export function nextTransaction(
   return packChanges([...creations, [...earlier, { kind: 'create', object: release }]], MAX_CHANGES)[0]!
 }
 
-/** @param by the subject of the reason: "release 3 of ci" */
+/**
+ * Ends a release because a later change has superseded it.
+ * @param by names that change for users, such as "release 3 of ci"
+ */
 export function overtaken(release: Release, by: string, nowMs: number): Release {
   return { ...release, state: 'overtaken', reason: `${by} has overtaken it`, endedAt: formatTime(nowMs) }
 }

@@ -40,7 +40,8 @@ export function nextSteps(
 
   const steps = evaluated.map((step): ReleaseStep => {
     if (!isWaiting(step) || order.yields(step)) return step
-    // An unchanged service normally blocks no step. But if it has failed, a `pre_start` job would wait for it until its timeout.
+    // A step normally does not wait for a service that the release leaves unchanged. But if that service has failed and the step's
+    // `pre_start` job depends on it, hold the step back, or the job would wait until its timeout.
     const awaited = awaitedByPreStart(view, step)
     const others = [...order.holders(step), ...failed.filter(({ service }) => awaited.includes(service))]
     if (others.length > 0) {
@@ -70,11 +71,12 @@ export function nextSteps(
     }
   })
 
-  // Run again, so that steps that wait for a newly failed step show this reason before the release ends.
+  // A step has just failed. Run again, so that the steps which wait for it say "held back" and name it before the release ends.
   const hasNewFailure = steps.some(({ state }, at) => state === 'failed' && evaluated[at]?.state !== 'failed')
   if (hasNewFailure && transactions.length === 0 && held.size > 0) return nextSteps(observation, steps, context)
 
-  // A refused step fails only when no other step is in progress: another step may be about to release the port or route that it needs.
+  // A step whose write was refused fails only when no other step is in progress, because another step may be about to free the port or
+  // route that it needs.
   const isMoving = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !held.has(service) && !refused.has(service))
   if (steps.some(isMoving)) return { steps, transactions, held }

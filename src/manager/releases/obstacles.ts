@@ -15,17 +15,17 @@ import { isDown, isLive } from '../tasks/slots.ts'
 
 interface Claim {
   readonly kind: 'port' | 'route' | 'address' | 'volume'
-  /** for users: "80/tcp" */
+  /** The name of the port, route, address or volume in messages, such as "80/tcp". */
   readonly name: string
 }
 
 export interface Obstacle extends Claim {
-  /** the names of the two services */
+  /** The name of the service that has it now and is to be removed. `neededBy` is the name of the service that needs it. */
   readonly holder: string
   readonly neededBy: string
 }
 
-/** @param specs of the services that the release creates or updates */
+/** @param specs the specs of the services that the release creates or updates */
 export function obstaclesOf(
   view: StoreView,
   leaving: readonly Service[],
@@ -37,7 +37,7 @@ export function obstaclesOf(
   if (holders.size === 0) return []
   return specs.flatMap((spec) => {
     const neededBy = spec.Name ?? ''
-    // What both services already have is no obstacle: they can share it a little longer.
+    // What the remaining service already shares with a leaving one is no obstacle: they can share it a little longer.
     const shared = heldBy(view, view.byName('service', neededBy))
     return [...claimsOf(view, spec)].flatMap(([key, claim]) =>
       shared.has(key) ? [] : (holders.get(key) ?? []).map((holder) => ({ ...claim, holder, neededBy })),
@@ -81,7 +81,7 @@ export function holdersOfRoom(
   return leaving.filter(({ id }) => ids.has(id))
 }
 
-/** Includes the ports and addresses that the allocator has chosen. */
+/** The keys of all that the service holds: what its spec claims, and the ports and addresses that the allocator has chosen for it. */
 function heldBy(view: StoreView, service: Service | undefined): ReadonlySet<string> {
   if (!service) return new Set()
   const { ports = [], virtualIps = [] } = service.endpoint ?? {}

@@ -1,4 +1,4 @@
-// Finds changes made to a stack without a release, such as by `docker stack deploy` or `service update`, and records them as one.
+// Finds changes made to a stack without a release, such as by `docker stack deploy` or `service update`, and records them as a release.
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Release, Service } from '../../api/objects.ts'
@@ -9,10 +9,13 @@ import type { StoreView } from '../store/types.ts'
 import { type Difference, differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
 import type { Draft } from './new-release.ts'
 
-/** By the names of services. */
+/** The kind of change for each changed service, by service name. */
 export type OutsideChanges = ReadonlyMap<string, Exclude<Difference, 'none'> | 'create' | 'remove'>
 
-/** undefined if the newest release matches all services or is still running, or if the stack has no services or too many. */
+/**
+ * The changes made since the stack's newest release. undefined if there is nothing to record: that release matches all services or is still
+ * running, or the stack has no services or too many.
+ */
 export function outsideChanges(view: StoreView, stack: string): OutsideChanges | undefined {
   const newest = view.releasesOf(stack).at(-1)
   if (newest?.state === 'running') return undefined
@@ -43,7 +46,7 @@ function changesSince(view: StoreView, release: Release, services: ReadonlyMap<s
   const isOpen = (name: string): boolean => ['waiting', 'failed'].includes(steps.get(name)?.state ?? '')
   const changes = new Map<string, Exclude<Difference, 'none'> | 'create' | 'remove'>()
   for (const [name, service] of services) {
-    // This difference is a leftover of the failed release, not an outside change.
+    // If the release has not completed this service's step and nobody has changed the service since, a difference is not an outside change.
     const isUntouched = service.specVersion <= release.baseIndex
     if (isOpen(name) && (isUntouched || hasRolledBackItself(service))) continue
     const revision = revisions.get(name)

@@ -32,7 +32,7 @@ export interface StepRun {
   readonly step: PreStartStep
   /** undefined: the release creates the service */
   readonly current: Service | undefined
-  /** what the job's task waits for */
+  /** The services for which the job's task waits before it starts. */
   readonly dependencies: readonly Dependency[]
 }
 
@@ -42,7 +42,7 @@ export function stepJobId(releaseId: string, service: string, number: number): s
   return BigInt(`0x${hash}`).toString(36).slice(-ID_DIGITS)
 }
 
-/** @throws {CodedError} as a request to create a service */
+/** @throws {CodedError} the same errors as a request to create a service */
 export function stepJobCreation(view: StoreView, run: StepRun, wallMs: number): Transaction {
   const writer = { wallMs, rights: actingRights(view, run.release, wallMs) }
   return [unchanged(run.release), ...creationOf(view, stepJob(view, writer, run))]
@@ -74,7 +74,7 @@ function stepJob(view: StoreView, writer: Writer, run: StepRun): Service {
   }
 }
 
-/** The replica with the oldest data, which a scale-down removes last. */
+/** The slot whose volumes the job uses: that of the replica with the oldest data, which a scale-down removes last. */
 function firstReplica(view: StoreView, service: Service | undefined): number {
   if (!service) return 1
   const filled = new Set(view.tasksOfService(service.id).flatMap((task) => (isLive(task) ? task.slot : [])))

@@ -13,7 +13,7 @@ import { revisionsIn } from './history.ts'
 import { type StepRun, stepJobId } from './pre-start-job.ts'
 
 export type PreStart =
-  /** The service may get its spec. */
+  /** No `pre_start` step is left to run, so the service may get its new spec. */
   { readonly kind: 'passed' } | { readonly kind: 'next'; readonly run: StepRun } | Unfinished
 
 interface Unfinished {
@@ -60,7 +60,7 @@ export function hasCompletedLate(view: StoreView, { state, taskId = '' }: Releas
   return task?.standsFor !== undefined && task.status.state === 'complete' && isLive(task)
 }
 
-/** undefined if the step has succeeded */
+/** Why the job of a `pre_start` step is still awaited or has failed; undefined if it has succeeded. */
 function outcomeOf(view: StoreView, jobId: string): Unfinished | undefined {
   const job = view.get('service', jobId)
   const [task] = view.tasksOfService(jobId)
@@ -85,7 +85,7 @@ function isCutOff(view: StoreView, task: Task): boolean {
   return mayRun(task) && isDown(view.get('node', task.nodeId))
 }
 
-/** Why the service waits for a step of an earlier release; undefined if none may still run. */
+/** Why the service must wait for a `pre_start` job of an earlier release; undefined if no such job may still be running. */
 function earlierRun(view: StoreView, release: Release, service: string): string | undefined {
   for (const job of view.servicesOfStack(release.stack)) {
     if (job.preStartOf?.service !== service || job.preStartOf.releaseId === release.id) continue

@@ -22,7 +22,7 @@ const MAX_UNRECORDED_MS = 30_000
 
 interface Unrecorded {
   readonly sinceMs: number
-  /** undefined if a change has occurred since the last reconciliation */
+  /** Since when no service of the stack has changed; undefined if one has changed since the last reconciliation. */
   quietSinceMs: number | undefined
 }
 
@@ -50,7 +50,7 @@ export class ReleaseController implements Controller {
     const stack = stackOf(object)
     if (object?.kind === 'task') {
       const watches = this.#watches.get(stack ?? '')
-      // A step that is not watched yet may wait for the end of a migration.
+      // A waiting step has no watch yet, but may be waiting for a migration to end. So every task that ends or is stopped counts.
       const mayFreeStep = watches !== undefined && (hasEnded(object) || !isLive(object))
       if (stack && (watches?.touch(object.serviceId) || object.standsFor || mayFreeStep)) yield stack
       return

@@ -15,13 +15,13 @@ import { isPaused } from '../tasks/update-run.ts'
 import { differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
 
 export interface PlannedSteps {
-  /** An `update` to the same spec runs a job again, or tries a service again whose update has failed. */
+  /** A step may be an `update` even if the spec is unchanged: it then runs a job again, or retries a service whose update has failed. */
   readonly steps: readonly ReleaseStep[]
-  /** false: the deployment makes no release, and all steps are `keep` */
+  /** False if the deployment changes nothing. No release is stored then, and all steps are `keep`. */
   readonly makesRelease: boolean
 }
 
-/** @param specs in the form in which services store them */
+/** @param specs the wanted specs, in the form in which services store them */
 export function plannedSteps(
   view: StoreView,
   stack: string,
@@ -78,13 +78,13 @@ function hasSkippedPreStart(view: StoreView, stack: string, service: Service): b
   if (releaseSteps(service.spec.Labels).length === 0 || hasRolledBackItself(service)) return false
   if (service.releaseId === undefined) return true
   const history = view.releasesOf(stack)
-  // If that release was trimmed from the history, the oldest remaining release is the closest to it.
+  // Find the release that last wrote the service. If it was trimmed from the history, the oldest remaining release is the closest to it.
   const written = history.find(({ id }) => id === service.releaseId) ?? history[0]
   const revision = written && revisionsIn(view, written).get(service.spec.Name ?? '')
   return revision !== undefined && differenceOf(service, revision) === 'other'
 }
 
-/** Whether restoring a backup has left a migration idle before its release saw it complete. */
+/** Whether the service is a migration that a restore of a backup has made idle before its release saw it complete. */
 function isInterrupted(view: StoreView, { spec, jobStatus, schedule, releaseId = '' }: Service): boolean {
   const release = jobStatus?.isIdle && !schedule ? view.get('release', releaseId) : undefined
   return (

@@ -1,5 +1,6 @@
 // Decides when a release removes a service: after all its other steps have succeeded, so that a failed release leaves the old version
-// serving. A service that blocks another one is removed just before that one needs its place.
+// serving. A service that holds something that another one needs, such as a port, is removed earlier: just before the other service needs
+// it.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service } from '../../api/objects.ts'
@@ -22,11 +23,14 @@ export interface RemovalOrder {
   readonly holders: Holders
   /** Whether the step must wait for a removal that is due now. */
   yields(step: ReleaseStep): boolean
-  /** The view in which to check a step. Services that block it are left out, because they keep serving while its `pre_start` runs. */
+  /**
+   * The view in which to validate a step's spec. It omits the claims of services that will be removed to make room for the step, because
+   * those services still exist and serve while the step's `pre_start` job runs.
+   */
   viewFor(step: ReleaseStep): StoreView
 }
 
-/** @param specOf as for `holdersIn` */
+/** @param specOf returns the spec from which a service's dependencies are read */
 export function removalOrder(
   observation: Observation,
   steps: readonly ReleaseStep[],
@@ -34,7 +38,7 @@ export function removalOrder(
 ): RemovalOrder {
   const { view, release, services } = observation
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
-  // An automatic rollback removes services first, because they have failed and serve no traffic.
+  // An automatic rollback removes services first, because they were added by the failed release and serve no traffic.
   if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {
     const removes = removals.some(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
@@ -56,7 +60,8 @@ export function removalOrder(
     open.flatMap(({ service }) => revisions.get(service)?.spec ?? []),
   )
   const byNeed = groupBy(obstacles, ({ neededBy }) => neededBy)
-  // A new service that replaces an old one waits for its dependencies in the release, like an update, and not in the scheduler.
+  // If a new service needs something from a removed one, treat its step as an update. It then waits for its dependencies before it is
+  // created, and not afterwards in the scheduler, so the old service stays until then.
   const byName = new Map(
     steps.map((step): [string, ReleaseStep] => [
       step.service,
@@ -65,7 +70,7 @@ export function removalOrder(
   )
   const holders = holdersIn([...byName.values()], specOf)
   const dependencies: Holders = ({ service }) => holders(byName.get(service)!)
-  // A `pre_start` step may write to the service's volumes, but has no ports, routes or static addresses.
+  // A volume must be free before the `pre_start` steps, which may write to it. Ports, routes and addresses are needed only after them.
   const isNeededNow = ({ neededBy, kind }: Obstacle): boolean => {
     const step = byName.get(neededBy)!
     if (step.state !== 'waiting' || dependencies(step).length > 0) return false

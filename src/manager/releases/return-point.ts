@@ -8,7 +8,7 @@ import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { differenceOf, lastGood, revisionsIn } from './history.ts'
 
-/** The release at which the search ends. For a stack that was never live, this is the last record of outside changes. */
+/** The oldest release that an automatic rollback considers: the last good one or, if there is none, the last record of outside changes. */
 export function returnBase(history: readonly Release[]): Release | undefined {
   return lastGood(history) ?? history.findLast(({ asker }) => !asker)
 }
@@ -47,13 +47,19 @@ export function returnPoint(
   return withScale(revisionIn(base), scale)
 }
 
-/** Keeps a later scale even if it never became a good release: it was chosen for the load, which the failure has not changed. */
+/**
+ * The revision with the number of replicas in `Mode`. A rollback keeps a later scale even if it never became part of a good release,
+ * because the scale was chosen for the load, and the failure has not changed the load.
+ */
 export function withScale(revision: Revision | undefined, Mode: ServiceMode | undefined): Revision | undefined {
   if (!revision?.spec.Mode?.Replicated || !Mode?.Replicated || specsEqual(Mode, revision.spec.Mode)) return revision
   return { ...revision, spec: { ...revision.spec, Mode } }
 }
 
-/** Whether the release's changes were meant to stay. A release that was overtaken halfway has left them to the next release. */
+/**
+ * Whether the release's changes were meant to stay. They were not if it failed and had to roll back, or if a later change overtook it
+ * before its steps were done.
+ */
 function isSettled({ state, steps, rollsBackOnFailure }: Release): boolean {
   if (state === 'failed') return !rollsBackOnFailure
   return steps.every((step) => step.action === 'keep' || step.state === 'done')

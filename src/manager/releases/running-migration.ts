@@ -12,12 +12,15 @@ import { isDown } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import { revisionsIn } from './history.ts'
 
-/** A node that was only briefly disconnected reports the end of its migration within this time. */
+/**
+ * How long a release waits for a node that went down while it ran a migration. If the node was only briefly disconnected, it reports the
+ * migration's result within this time.
+ */
 const LOST_NODE_TIMEOUT_MS = 60_000
 
 /**
- * Why the step must not remove the service or run it again yet; undefined if it may. A rollback may give it its old spec at once, because
- * that starts nothing and stops nothing.
+ * Why the step must not remove the service or run it again yet; undefined if it may. A rollback may restore the service's old spec at once,
+ * because that starts nothing and stops nothing.
  */
 export function runningMigration(
   view: StoreView,
@@ -26,7 +29,7 @@ export function runningMigration(
   service: Service | undefined,
 ): { readonly state: 'waiting' | 'failed'; readonly reason: string } | undefined {
   if (!service || (release.cause !== 'deploy' && step.action !== 'remove')) return undefined
-  // Deploying a scheduled job stops no run.
+  // A scheduled job need not wait, because deploying it does not stop its current run.
   if (isScheduled(view, revisionsIn(view, release).get(step.service)?.spec ?? {})) return undefined
   const runs = runsOf(view, service)
   if (runs.length === 0) return undefined
@@ -37,7 +40,10 @@ export function runningMigration(
   return { state: 'failed', reason: `its earlier run may go on on the lost node ${node}; ${advice}` }
 }
 
-/** The stage of an applied step. A service converges as soon as it runs, but a migration only when it is complete. */
+/**
+ * Corrects the `stage` of an applied step if its service is a migration. Other services converge as soon as they run, but a migration
+ * converges only when it has completed.
+ */
 export function migrationStage(
   view: StoreView,
   release: Release,

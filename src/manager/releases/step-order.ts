@@ -31,7 +31,8 @@ export function holdersIn(
     if (other.state === 'done') return []
     const isComing =
       other.state === 'applied' || (other.state === 'waiting' && !other.runsPreStart && holders(other).length === 0)
-    // The scheduler orders new services itself, without waiting for a monitor period. But its wait would count against a hook's timeout.
+    // A new service need not wait here for a new dependency: the scheduler delays its tasks, and does so without waiting for a monitor
+    // period. A service with `pre_start` steps does wait here, because time in the scheduler would count against the timeout of its job.
     return step.action === 'create' && !step.runsPreStart && other.action === 'create' && isComing ? [] : [other]
   }
   const holders = (step: ReleaseStep): readonly ReleaseStep[] => {

@@ -1,5 +1,5 @@
-// Evaluates the services of releases with the same code and texts as a waiting swarmctl. A new leader starts watching from scratch, which
-// can only delay the result.
+// Evaluates the services of releases with the same code and texts that swarmctl uses while it waits for a service to converge. A new leader
+// starts watching from scratch, which can only delay the result.
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
@@ -22,7 +22,7 @@ const REST_MS_PER_TASK = 0.5
 
 interface Watched {
   readonly watch: ServiceWatch
-  /** A watch follows one run of a job. */
+  /** The iteration of the job that this watch follows, because each run needs a new watch. undefined if the service is not a job. */
   readonly iteration: number | undefined
   outdated?: readonly TaskJson[]
   stage: Stage
@@ -35,14 +35,17 @@ interface Watched {
 /** The watches of one release. */
 export class StepWatches {
   readonly releaseId: string
-  /** by the ids of services */
+  /** The watch of each service, by service id. */
   readonly #watched = new Map<string, Watched>()
 
   constructor(releaseId: string) {
     this.releaseId = releaseId
   }
 
-  /** Notes that the service or one of its tasks has changed. @returns whether it is watched */
+  /**
+   * Notes that the service or one of its tasks has changed.
+   * @returns whether it is watched
+   */
   touch(serviceId: string): boolean {
     const watched = this.#watched.get(serviceId)
     if (watched) watched.nextLookMs = Math.min(watched.nextLookMs, watched.restsUntilMs)
@@ -112,7 +115,10 @@ export function isSteady(view: StoreView, service: Service, wallMs: number): boo
   )
 }
 
-/** Leaves out a job's task that was replaced on a lost node: it keeps its last state, which would hide its successor's completion. */
+/**
+ * The service's up-to-date tasks or, if `upToDate` is false, its outdated ones. A job's task that was replaced on a lost node is left out,
+ * because it keeps its last state, which would hide its successor's completion.
+ */
 function tasksOf(view: StoreView, service: Service, upToDate = true): readonly TaskJson[] {
   const isGivenUp = (task: Task): boolean =>
     task.jobIteration !== undefined && !isLive(task) && mayRun(task) && isDown(view.get('node', task.nodeId))
@@ -122,7 +128,10 @@ function tasksOf(view: StoreView, service: Service, upToDate = true): readonly T
     .map((task) => taskJson(unquoted(task)))
 }
 
-/** Viewers read the reasons of a release, and events repeat them, so they must not quote a health check's output. */
+/**
+ * Removes the output of a health check from the task's status. That output must not get into a release's `reason` texts, which appear in
+ * events and which users with the role viewer can read.
+ */
 function unquoted(task: Task): Task {
   const { status } = task
   return status.cause ? { ...task, status: { ...status, cause: withoutOutput(status.cause) } } : task

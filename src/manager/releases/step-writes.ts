@@ -31,12 +31,12 @@ import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 
-/** More changes would not fit into the transaction. */
+/** The most tasks that are marked for removal together with their service. More would not fit into the transaction. */
 const MAX_WITHDRAWN = 100
 
 /**
  * @param current the service of this name in the stack
- * @throws {CodedError} as a request to create, update or remove the service
+ * @throws {CodedError} the same errors as a request to create, update or remove the service
  */
 export function stepWrite(
   view: StoreView,
@@ -75,7 +75,10 @@ export function stepWrite(
   return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn], context)
 }
 
-/** Marks the tasks for removal in the same transaction. Otherwise a waiting migration could be assigned and start, only to be killed. */
+/**
+ * If the removed service is a migration, marks its tasks for removal in the transaction that removes the service. Otherwise a waiting task
+ * could still be assigned and start, only to be killed.
+ */
 function withdrawnMigrations(view: StoreView, service: Service): Transaction {
   if (!isMigration(view, service)) return []
   return view
@@ -90,8 +93,8 @@ function withdrawnMigrations(view: StoreView, service: Service): Transaction {
 }
 
 /**
- * An automatic rollback uses the rights from the time of the request. So if a user loses their rights, their release fails but is still
- * rolled back.
+ * The rights with which the leader acts for the user who asked for the release: normally that user's current rights. An automatic rollback
+ * uses the rights from the time of the request. So if a user loses their rights, their release fails but is still rolled back.
  * @throws {CodedError} FORBIDDEN if the user has no access any more
  */
 export function actingRights(view: StoreView, { asker, cause }: Release, wallMs: number): Rights {
@@ -99,7 +102,7 @@ export function actingRights(view: StoreView, { asker, cause }: Release, wallMs:
   return rightsFor(cause, cause === 'take-back' ? asker.rights : rightsOf(view, asker.caller, wallMs))
 }
 
-/** An operator may roll back. That deploys earlier specs, so it is checked with a deployer's rights. */
+/** The role operator may roll back, but not deploy. A rollback deploys earlier specs, so it is checked with the rights of a deployer. */
 export function rightsFor(cause: ReleaseCause, rights: Rights): Rights {
   return isRestoring(cause) && rights.role === 'operator' ? { ...rights, role: 'deployer' } : rights
 }
@@ -108,7 +111,9 @@ export function isRestoring(cause: ReleaseCause): boolean {
   return cause === 'rollback' || cause === 'restore' || cause === 'take-back'
 }
 
-/** If the spec is unchanged, the previous spec is kept, so that a rollback still has a target. */
+/**
+ * The service after it is deployed with `spec`. If that spec is unchanged, `previousSpec` is kept, so that a rollback still has a target.
+ */
 export function redeployed(writer: Writer, current: Service, spec: ServiceSpec, registryAuth: string): Service {
   const next = updatedService(writer, current, spec, { registryAuth, registryAuthFrom: '' })
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
@@ -116,12 +121,12 @@ export function redeployed(writer: Writer, current: Service, spec: ServiceSpec, 
   return { ...next, previousSpec, previousSpecVersion, previousRegistryAuth }
 }
 
-/** An update that starts no new run of a job. */
+/** Returns `next` with the job status of `current`, so that the update starts no new run of a job. */
 function keepingRun(current: Service, next: Service): Service {
   return next.jobStatus ? { ...next, jobStatus: current.jobStatus } : next
 }
 
-/** No job runs in a rollback, nor does a one-shot service that is a migration. */
+/** Makes a job or a one-shot migration idle, because a rollback must not run its old spec again. Other services are returned unchanged. */
 function withoutOldRun(view: StoreView, release: Release, service: Service): Service {
   const isOneShot = hasFeature(view.cluster(), 'safeUpdates') && isMigrationIn(view, release, service.spec)
   return service.jobStatus || isOneShot ? withoutRun(service) : service
@@ -143,7 +148,8 @@ function restored(view: StoreView, writer: Writer, release: Release, current: Se
   const login = loginAfterRollback(offered, spec, view.tasksOfService(current.id))
   const next = withoutOldRun(view, release, keepingRun(current, redeployed(writer, current, spec, login)))
   if (release.cause !== 'take-back') return next
-  // Use `rollback_config` only if the spec has one: its default is stop-first, which loses requests where an update would not.
+  // Use `rollback_config` only if the spec has one. Its default order is stop-first, which would lose requests for a service whose updates
+  // are start-first.
   const updateStatus: Service['updateStatus'] =
     spec.RollbackConfig && !next.jobStatus
       ? { State: 'rollback_started', StartedAt: formatTime(writer.wallMs), Message: 'its release was taken back' }

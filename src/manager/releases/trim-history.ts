@@ -12,7 +12,7 @@ import { neededRevisions } from './new-release.ts'
 export const KEPT_RELEASES = 10
 /** A revision without a release is kept this long, because its release may be about to be stored. */
 const ORPHAN_MS = 600_000
-/** If a release leaves no service, its history is kept this long, so that a client can read how it ended. */
+/** When a stack has no services left, its history is kept this long after its last release, so that a client can read how that ended. */
 const LAST_READ_MS = 60_000
 
 export function trimHistory(view: StoreView, stack: string, nowMs: number): Decision {
@@ -45,14 +45,17 @@ export function removalOf({ id, meta }: Release): Change {
   return { kind: 'remove', objectKind: 'release', id, expectedVersion: meta.version }
 }
 
-/** The last good release stays even if ten have failed since. */
+/** The releases to remove from the history. The last good release always stays, however many have failed since. */
 export function surplusReleases(history: readonly Release[]): readonly Release[] {
   const kept = history.filter((release, at) => !isAbsorbed(release, history[at + 1])).slice(-KEPT_RELEASES)
   const good = lastGood(history)
   return history.filter((release) => release !== good && !kept.includes(release))
 }
 
-/** Whether the next release replaces this one in the history, which an autoscaler or a slow `docker stack deploy` would otherwise fill. */
+/**
+ * Whether the release is dropped from the history because the next one continues it. Without this, an autoscaler or a slow
+ * `docker stack deploy` would fill the history.
+ */
 function isAbsorbed({ cause, state, user }: Release, next: Release | undefined): boolean {
   if (cause === 'scale') return next?.cause === 'scale' && (next.state === 'live' || state !== 'live')
   return (

@@ -9,14 +9,14 @@ import { updateOf } from '../rbac/update-of.ts'
 import { replicas } from '../tasks/service-settings.ts'
 
 /**
- * Whether a deployment of the spec runs steps first.
- * @param current undefined if the service is new
+ * Whether deploying the spec runs its `pre_start` steps.
+ * @param current the existing service; undefined if the service is new
  */
 export function runsPreStart(spec: ServiceSpec, current?: Service): boolean {
   return releaseSteps(spec.Labels).length > 0 && (!current || updateOf(current, { spec }).kind !== 'scale or restart')
 }
 
-/** For a request that writes a service without a release. */
+/** The warning for a request that writes a service without a release, such as `service update`, and so skips its `pre_start` steps. */
 export function skippedStepsWarning(spec: ServiceSpec, current?: Service): readonly string[] {
   if (!runsPreStart(spec, current)) return []
   return [

@@ -7,7 +7,7 @@ import { routedObjects } from '../http/route-objects.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** @param releases default: those of all stacks */
+/** @param releases by default, the releases of all stacks */
 export function specsOfReleases(view: StoreView, releases?: readonly Release[]): readonly ServiceSpec[] {
   const whole = wholeView(view)
   const ids = new Set((releases ?? whole.list('release')).flatMap(({ revisionIds }) => revisionIds))
@@ -30,7 +30,7 @@ export function imagesOfReleases(view: StoreView): readonly string[] {
 
 /**
  * Names a running release that has yet to give the object to a service: "release 12 of stack shop, which is running".
- * @param id of a network, secret or config
+ * @param id the id of a network, secret or config
  */
 export function releaseAwaiting(view: StoreView, id: string): string | undefined {
   const whole = wholeView(view)

@@ -18,8 +18,8 @@ import type { StoreView } from '../store/types.ts'
 const MAX_GAPS = 8
 
 /**
- * Returns the service with its `httpRole`. It stays a back end while a rollback would restore its routes, or another service's route calls
- * it.
+ * Checks the service's routes, and returns the service with its `httpRole` set. A service that loses its routes stays a `backend` as long
+ * as a rollback would restore them, or a route of another service sends requests to it.
  * @throws {CodedError} INVALID_ARGUMENT
  */
 export function withRoutesChecked(view: StoreView, service: Service): Service {
@@ -35,7 +35,8 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   const read = routeReader(view)
   const { routes, problems } = read(spec)
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    // An unknown option that is already stored disables the routes, but must not block this update.
+    // Refuse only a new problem. One that the previous spec had too, such as an unknown option, disables the routes but must not block
+    // updates.
     if (problems[0] && problems[0] !== read(previousSpec).problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
@@ -86,7 +87,10 @@ export interface RouteOwner {
   readonly spec: ServiceSpec
 }
 
-/** Checks only new routes, so that an existing clash does not block other changes. @returns the text of the refusal */
+/**
+ * Finds a route of `spec` that another service already has. Only new routes are checked, so that an existing clash blocks no other change.
+ * @returns the error text; undefined if there is no clash
+ */
 export function routeClash(
   spec: ServiceSpec,
   previousSpec: ServiceSpec | undefined,

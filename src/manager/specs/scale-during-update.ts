@@ -9,14 +9,18 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { isUpToDate } from './up-to-date.ts'
 
-/** @param next `current` after a user's update */
+/**
+ * If the user only scales a service during an unfinished update, keeps that update paused if it was, and keeps its rollback target.
+ * @param next the service as the user's request would store it
+ */
 export function keepingOpenUpdate(view: StoreView, current: Service, next: Service): Service {
   const { updateStatus, previousSpec, previousSpecVersion, previousRegistryAuth } = current
   const { Mode = {} } = next.spec
   const isOpen = updateStatus?.State === 'paused' || updateStatus?.State === 'updating'
   if (!isOpen || !hasFeature(view.cluster(), 'safeUpdates') || !isScale(current, next)) return next
   if (!view.tasksOfService(current.id).some((task) => serves(task) && !isUpToDate(view, task))) return next
-  // Not in a stack: releases detect scaling by the previous spec, and have their own rollback.
+  // Keep the rollback target only for a service outside a stack. In a stack, releases detect scaling by comparing the spec with
+  // `previousSpec`, and they have their own rollback.
   const keepsWayBack = previousSpec && next.spec.Labels?.[STACK_LABEL] === undefined
   return {
     ...next,
@@ -25,7 +29,7 @@ export function keepingOpenUpdate(view: StoreView, current: Service, next: Servi
   }
 }
 
-/** A scale to 0 leaves nothing to protect. */
+/** Whether only the number of replicas changes. Scaling to 0 does not count, because it leaves no working task to protect. */
 function isScale({ spec: before }: Service, { spec }: Service): boolean {
   const replicas = spec.Mode?.Replicated?.Replicas ?? 0
   const hasChanged = replicas > 0 && replicas !== before.Mode?.Replicated?.Replicas

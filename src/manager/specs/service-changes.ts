@@ -51,7 +51,7 @@ export interface Writer {
   readonly rights: Rights
 }
 
-/** @param spec from `acceptedSpec` */
+/** @param spec a spec that `acceptedSpec` has returned */
 export function newService({ wallMs, rights }: Writer, id: string, spec: ServiceSpec, registryAuth: string): Service {
   const now = formatTime(wallMs)
   return {
@@ -72,7 +72,7 @@ export function newService({ wallMs, rights }: Writer, id: string, spec: Service
   }
 }
 
-/** @throws {CodedError} if the service needs what is missing or taken */
+/** @throws {CodedError} if the service refers to a missing object, or its name, a port or a route is taken */
 export function creationOf(view: StoreView, service: Service): Transaction {
   const { spec } = service
   const checks = referenceChecks(view, spec)
@@ -86,11 +86,12 @@ export function creationOf(view: StoreView, service: Service): Transaction {
   return [...checks, { kind: 'create', object: withRoutesChecked(view, withSchedule(view, undefined, service)) }]
 }
 
-/** @throws {CodedError} if `next` needs what is missing or taken */
+/** @throws {CodedError} if `next` refers to a missing object, or one of its ports or routes is taken */
 export function replacementOf(view: StoreView, current: Service, next: Service): Transaction {
   checkPorts(view, next.spec, current.id)
   checkIngress(view, next.spec)
-  // An object that an admin has given the service may be hidden from the caller, who may still keep it.
+  // An admin may have given the service a secret or config that the caller cannot see. The caller may keep it, so a part of the spec that
+  // is unchanged is checked against the whole store.
   const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
     specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
   return [
@@ -130,7 +131,10 @@ function routeLabels({ Labels = {} }: ServiceSpec): unknown {
     .sort(([a], [b]) => compareText(a, b))
 }
 
-/** A stored login may be another user's. By changing the image, a deployer could leak it to another registry, or pull private images. */
+/**
+ * Whether the service may keep its stored registry login with the spec `next`. That login may be another user's. So only an admin may keep
+ * it for other repositories: anybody else could leak it to another registry, or pull private images with it.
+ */
 export function mayKeepLogin(rights: Rights, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
   const [was, is] = [repositoriesOf(before ?? {}), repositoriesOf(next)]
   return rights.role === 'admin' || (was[0] === is[0] && is.every((repository) => was.includes(repository)))
@@ -153,7 +157,7 @@ export function nextJob({ wallMs }: Writer, current: Service): Service['jobStatu
   return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }
 
-/** @param spec from `acceptedSpec` */
+/** @param spec a spec that `acceptedSpec` has returned */
 export function updatedService(
   writer: Writer,
   current: Service,

@@ -123,7 +123,7 @@ function validateResources(resources: Resources | undefined): void {
   }
 }
 
-/** The range is from Docker's API reference. An unchanged value passes, because released versions stored any number. */
+/** The range is from Docker's API reference. An unchanged value always passes, because earlier versions of swarmd stored any number. */
 function validateSwappiness(task: TaskSpec, before: TaskSpec | undefined): void {
   const swappiness = task.Resources?.MemorySwappiness ?? -1
   if ((swappiness >= -1 && swappiness <= 100) || swappiness === before?.Resources?.MemorySwappiness) return

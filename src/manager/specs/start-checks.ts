@@ -10,7 +10,10 @@ import { invalidArgument } from '../../api/validation/refusal.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** What the engine accepts beyond the names that Node.js knows: a number other than 0, an alias, and real-time signals. */
+/**
+ * The stop signals that the engine accepts beyond the names that Node.js knows: a number other than 0, the alias CLD, and real-time
+ * signals.
+ */
 const OTHER_SIGNAL =
   /^(?:[-+]?0*[1-9]\d{0,17}|(?:SIG)?(?:CLD|RTMIN(?:\+(?:[1-9]|1[0-5]))?|RTMAX(?:-(?:[1-9]|1[0-4]))?))$/
 
@@ -34,7 +37,7 @@ function problemsOf(view: StoreView, spec: ServiceSpec): readonly string[] {
   ]
 }
 
-/** Only the worker knows the value of a secret with a driver or a template. */
+/** Checks a secret that becomes an environment variable. A value from a driver or a template is not known yet, so it is not checked. */
 function variableProblem(view: StoreView, reference: SecretReference): string | undefined {
   const variable = variableOf(reference)
   if (variable === undefined) return variableTargetProblem(reference)
@@ -84,7 +87,7 @@ function hasVolumePlugin(view: StoreView): boolean {
 
 function sizeProblems(view: StoreView, { Env = [], Command = [], Args = [] }: ContainerSpec): readonly string[] {
   const isTooLong = (text: string): boolean => Buffer.byteLength(text) > LIMITS.argumentBytes
-  // Of several variables with one name, the last counts. Without a value, it is not set.
+  // If several variables have the same name, the last one counts. An entry without `=` sets no variable.
   const variables = new Map(Env.map((entry) => [entry.split('=', 1)[0] ?? '', entry]))
   const tooLong = [
     ...[...variables].flatMap(([name, entry]) =>
@@ -96,7 +99,10 @@ function sizeProblems(view: StoreView, { Env = [], Command = [], Args = [] }: Co
   return tooLong.map((what) => `${what} is too long for Linux: ${LIMITS.argumentBytes} bytes at most; use a config`)
 }
 
-/** Linux limits an argument to 32 pages. Nodes do not report their page size, and only x86 has a fixed one. */
+/**
+ * Whether some node may accept longer arguments. Linux limits an argument to 32 memory pages, nodes do not report their page size, and only
+ * on x86 is that size fixed.
+ */
 function mayHaveLargePages(view: StoreView): boolean {
   return view
     .list('node')

@@ -26,15 +26,16 @@ function exampleTask(
 }
 
 export interface Trial {
-  /** The spec before an update. It may predate a limit, such as the limit for all templates of a service together. */
+  /** The spec before an update. If the update keeps its templates, they may exceed the size limit, because they may predate that limit. */
   readonly before?: ServiceSpec | undefined
-  /** Shared with other services. Once it is used up, their templates are no longer checked. */
+  /** A limit for the expansion of templates that several services share. Once it is used up, further templates are not checked. */
   readonly budget?: TemplateBudget
 }
 
 /**
  * @returns the container's spec with expanded templates, for the other checks
- * @throws {CodedError} INVALID_ARGUMENT with Go's text, or if the host name would be too long for every task
+ * @throws {CodedError} INVALID_ARGUMENT if a template fails, with the error text of Go's templates, or if the host name would be too long
+ *   for every task
  */
 export function triedContainerSpec(spec: ServiceSpec, trial: Trial = {}): ContainerSpec {
   const { budget = new TemplateBudget(LIMITS.serviceTemplateCharacters), before } = trial

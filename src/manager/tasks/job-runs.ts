@@ -7,8 +7,8 @@ import type { Service } from '../../api/objects.ts'
 import { isGlobal, isJob } from './service-settings.ts'
 
 /**
- * The service as its tasks see it: a run keeps the spec that it began with, and a service of swarm-cronjob acts as a job, although it is
- * stored with the mode that its user wrote. Never store the result.
+ * The service as its tasks see it: a run keeps the spec that it began with, and a service with swarm-cronjob labels acts as a job, although
+ * it is stored with the mode that its user wrote. Never store the result.
  */
 export function asJob(stored: Service): Service {
   const template = stored.schedule?.runTemplate
@@ -20,7 +20,10 @@ export function asJob(stored: Service): Service {
   return { ...service, spec: { ...spec, Mode: isGlobal(spec) ? { GlobalJob: {} } : { ReplicatedJob } } }
 }
 
-/** The registry login for the service's tasks. A run keeps its own login, because a newer spec's may be for another registry. */
+/**
+ * The registry login for the service's tasks. A scheduled run keeps the login that it began with, because the login of a newer spec may be
+ * for another registry.
+ */
 export function loginOfTasks(service: Service | undefined): string {
   return (service?.schedule?.runTemplate ?? service)?.registryAuth ?? ''
 }

@@ -11,10 +11,13 @@ import type { StoreView } from '../store/types.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
 
-/** A cache. Its key is the store's list of services, which stays the same until one changes, or a release's list of revisions. */
+/**
+ * Caches the names of the services whose completion another service waits for. The key is the list that was searched: the store's list of
+ * services, which stays the same object until a service changes, or a release's list of revisions.
+ */
 const AWAITED = new WeakMap<object, ReadonlySet<string>>()
 
-/** @param run a task, which may have an older spec than its service; by default the service's own spec counts */
+/** @param run a task of the service, to judge by that task's spec, which may be older. By default the service's current spec is used. */
 export function isMigration(
   view: StoreView,
   service: Service,
@@ -27,11 +30,12 @@ export function isMigration(
   // Check releases too: dependent services get their new specs only after the migration, and lose them in a rollback.
   const history = view.releasesOf(spec.Labels?.[STACK_LABEL] ?? '')
   const origin = history.findLast(({ baseIndex }) => baseIndex < run.specVersion)
-  // Use the newest release only for a job: a service that becomes a one-shot service may still have a task that never ends.
+  // The newest release counts only for a job. If it turns a long-running service into a one-shot service, an old task that never ends must
+  // not be taken for a migration.
   return [origin, isJob(spec) && history.at(-1)].some((release) => release && isMigrationIn(view, release, spec))
 }
 
-/** Whether the spec is that of a migration among the release's services. */
+/** Whether the spec is a migration in this release: its tasks run to completion, and another service of the release waits for that. */
 export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSpec): boolean {
   const awaited = awaitedBy(release.revisionIds, () =>
     release.revisionIds.flatMap((id) => view.get('revision', id) ?? []),
@@ -40,8 +44,8 @@ export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSp
 }
 
 /**
- * Whether the task must be neither stopped nor replaced. This holds from its assignment on, because the report of its start may be in
- * flight. It also holds on a node that is down, which may only be disconnected.
+ * Whether the task is a running migration, which must be neither stopped nor replaced. It counts as running from its assignment on, because
+ * the report of its start may be in flight. It also counts on a node that is down, because that node may only be disconnected.
  */
 export function isRunningMigration(view: StoreView, task: Task): boolean {
   if (!isLive(task) || !mayRun(task) || task.desiredState === 'ready' || !view.get('node', task.nodeId)) return false
@@ -57,7 +61,10 @@ export function isToBeRepeated(view: StoreView, service: Service, task: Task): b
   return (hasEnded(task) || !isLive(task)) && isMigration(view, service)
 }
 
-/** Whether another service still waits for this one's first completion, in which case no spec of this one is an old migration. */
+/**
+ * Whether the service has never completed, and another service waits for it to. Even an earlier spec of it may then run, because that
+ * repeats no migration.
+ */
 export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean {
   const waitsForIt = ({ status: { state, wait } }: Task): boolean =>
     state === 'pending' && wait?.For === 'services' && wait.Services.some(({ Name }) => Name === spec.Name)
@@ -65,7 +72,10 @@ export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean 
   return view.list('service').some((other) => view.tasksOfService(other.id).some(waitsForIt))
 }
 
-/** Makes the service start no task until its next update. Until then, a one-shot service has a job status. */
+/**
+ * Returns the service marked as idle, so that it starts no task until its next update. The mark is in `jobStatus`, so a one-shot service
+ * has that field meanwhile, although it is not a job.
+ */
 export function withoutRun(service: Service): Service {
   const { jobStatus = { iteration: 0, lastExecution: service.meta.createdAt } } = service
   return {

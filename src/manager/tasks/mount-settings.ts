@@ -6,7 +6,10 @@ import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** The mount's labels override the volume's, because an engine never changes a volume's labels and a stack file must be able to. */
+/**
+ * The mount's labels override the volume's, so that a stack file can change the settings of an existing volume. An engine never changes a
+ * volume's labels.
+ */
 export function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
   return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
 }

@@ -14,8 +14,9 @@ const REFUSED_LOGIN =
   /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden/i
 
 /**
- * `offered` is the header of the request, or the previous login in a rollback. If it has no credentials, the service keeps its own, unless
- * `next` takes its image from another registry, which must not see them.
+ * The login that the service has with the spec `next`. `offered` is the login in the request's header or, in a rollback, the previous
+ * login. If it has no credentials, the service keeps its current ones, unless `next` takes its image from another registry, which must not
+ * see them.
  */
 export function nextLogin(current: Service, next: ServiceSpec, offered: string): string {
   const keeps =
@@ -26,8 +27,9 @@ export function nextLogin(current: Service, next: ServiceSpec, offered: string):
 }
 
 /**
- * The login for a service that rolls back to its `previous` spec. Docker uses the previous login, whose password may have changed since. So
- * the current login stays, unless it may be what the rollback should undo, or may not give access to the previous image.
+ * The login for a service that rolls back to its `previous` spec. Docker restores the previous login, whose password may have changed
+ * since. Here the current login stays, unless that login may itself be the mistake that the rollback should undo, or may not give access to
+ * the previous image.
  */
 export function loginAfterRollback(current: Service, previous: ServiceSpec, tasks: readonly Task[]): string {
   const isOnlyChange = specsEqual(current.spec, previous)

@@ -31,7 +31,7 @@ export function failuresWith(service: Service, task: Task): number {
   return state === 'failed' || state === 'rejected' ? before + 1 : before
 }
 
-/** @param fraction random, from 0 up to 1 */
+/** @param fraction a random number from 0 up to 1, for the jitter */
 export function restartDelayMs(service: Service, task: Task, failures: number, fraction: number): number {
   const { delayMs, maxAttempts } = restartSettings(task.spec)
   // If the number of attempts is limited, the restart policy itself ends a series of failures, so the delay stays short.

@@ -7,7 +7,9 @@ import { currentRun } from './job-runs.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'
 
-/** The limit for a job's run if its restart policy has none. A run must end, because later runs wait for it. */
+/**
+ * How often a slot restarts within one recorded run of a job, if the restart policy sets no limit. A run must end, because later runs wait.
+ */
 const RESTARTS_IN_A_RUN = 2
 
 export function shouldRestart(service: Service, task: Task, slotTasks: readonly Task[]): boolean {

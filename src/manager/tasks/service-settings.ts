@@ -51,9 +51,9 @@ export function stopGraceMs(spec: TaskSpec): number {
 export interface RestartSettings {
   readonly condition: 'none' | 'on-failure' | 'any'
   readonly delayMs: number
-  /** 0: no limit */
+  /** The most restarts of a slot; 0 means no limit. */
   readonly maxAttempts: number
-  /** 0: all restarts since the last change of the spec count */
+  /** The period in which restarts count towards `maxAttempts`. With 0, all restarts since the last change of the spec count. */
   readonly windowMs: number
 }
 
@@ -68,7 +68,7 @@ export function restartSettings(spec: TaskSpec): RestartSettings {
 }
 
 export interface UpdateSettings {
-  /** Infinity: all slots at once */
+  /** How many slots are updated at a time; Infinity for all at once. */
   readonly parallelism: number
   readonly delayMs: number
   readonly failureAction: 'pause' | 'continue' | 'rollback'

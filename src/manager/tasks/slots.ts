@@ -73,7 +73,7 @@ export function slotKey({ slot, nodeId }: Task): string {
   return slot > 0 ? String(slot) : nodeId
 }
 
-/** When the task became due to start: at its turn if it was a prepared successor, otherwise at its creation. */
+/** When the task became due to start: when its predecessor was told to stop if it had to wait for that, otherwise at its creation. */
 export function dueMs({ turnAt, meta }: Task): number {
   return parseTime(turnAt ?? meta.createdAt)
 }

@@ -31,8 +31,8 @@ export class DirtyTasks {
   /**
    * Returns whether the task is out of date. A task is up to date in three cases: its spec version is current; its task spec, endpoint
    * spec, container options, hooks and host-mode addresses are the same as the service's; or only the placement has changed and the task's
-   * node still meets the constraints. A task is always out of date if its service limits the socket to a role and the task may still have
-   * an admin's socket.
+   * node still meets the constraints. A task is always out of date if its service limits the mounted Docker socket to a role and the task
+   * may still have a socket with admin rights.
    */
   has(task: Task, node: Node | undefined): boolean {
     if (mayHaveAdminSocket(this.#service, task)) return true
@@ -64,7 +64,8 @@ function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'
   if (!sameTaskHooks(spec.Labels, task.serviceLabels)) return 'other'
   if (checksReadiness(spec.Labels) !== checksReadiness(task.serviceLabels)) return 'other'
-  // A running container keeps its socket. Only whether it has a role matters here, because the role is read at each request.
+  // A running container keeps the Docker socket that it has mounted, so adding or removing the socket's role needs a new task. Changing the
+  // role does not, because it is read at each request.
   if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   const wanted = spec.TaskTemplate ?? {}

@@ -108,7 +108,7 @@ function newClaim(task: Task, since: string): VolumeSlot {
   return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since }
 }
 
-/** A slot that finds existing data gets that data's age as its seniority. */
+/** The time of the volume's oldest claim, or else of its record. A slot that takes over the data gets this time as its seniority. */
 function inUseSince({ slots, meta }: Volume): string {
   return slots.toSorted(bySeniority)[0]?.since ?? meta.createdAt
 }
@@ -179,7 +179,10 @@ function stackOf({ serviceLabels }: Task): string {
   return serviceLabels[STACK_LABEL] ?? ''
 }
 
-/** Whether the volume may be replaced by a new one: removing a stack and its volumes and deploying again is the usual way to reset it. */
+/**
+ * Whether a task may start on a new, empty volume if this one is gone from its node. That is allowed because users commonly reset a stack
+ * by removing it with its volumes and deploying it again.
+ */
 function mayBeNew(view: StoreView, volume: Volume): boolean {
   const { copies, move, slots } = volume
   return (

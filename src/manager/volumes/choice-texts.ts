@@ -49,7 +49,9 @@ function isOfRemovedNode(view: StoreView, { nodeId, awaits }: Volume): boolean {
   return awaits !== 'copies' && !view.get('node', nodeId)
 }
 
-/** A warning that replicas which use another of the volumes will get the chosen one too, although it is not their data. */
+/**
+ * A warning that names the replicas which now use one of the other volumes and would get the chosen one, although they never wrote to it.
+ */
 function strangersText(view: StoreView, chosen: Volume, sides: readonly Volume[]): string {
   const writers = lineageOf(chosen)?.writers ?? []
   const strangers = sides
@@ -67,11 +69,11 @@ export interface VolumeChoice {
   readonly command: string
   readonly volume: Volume
   readonly isFromCopy: boolean
-  /** the end of the choice's sentence, if the newest copy cannot become the volume now */
+  /** A warning to append to the choice's text if the newest copy cannot become the volume now; otherwise empty. */
   readonly caveat: string
 }
 
-/** Each command appears once. */
+/** The ways in which a user can choose one of the volumes. If several volumes lead to the same command, it is listed once. */
 export function choicesAmong(view: StoreView, volumes: readonly Volume[]): readonly VolumeChoice[] {
   const choices = volumes.slice(0, MAX_CHOICES).flatMap((volume) => choiceOf(view, volume) ?? [])
   return [...new Map(choices.map((choice) => [choice.command, choice])).values()]
@@ -92,7 +94,7 @@ function choiceOf(view: StoreView, volume: Volume): VolumeChoice | undefined {
     return { command, volume, isFromCopy: true, caveat }
   }
   if (isOfRemovedNode(view, volume)) return undefined
-  // If the volume is gone from its node, only the data that the node has kept of it can be chosen.
+  // If the volume is gone from its node, the user can only choose data of that name that the node has set aside under another name.
   const isGone = volume.presence === 'missing' && !volume.isReplaced
   const data = isGone
     ? view.volumesKeptFrom(volume.spec.Name).findLast(({ nodeId }) => nodeId === volume.nodeId)

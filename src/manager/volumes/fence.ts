@@ -1,4 +1,5 @@
-// A fenced task stops by itself when its node has no leader, early enough to have ended before a copy takes over.
+// Fencing keeps a disconnected node from writing to a volume after a copy has replaced that volume elsewhere. A fenced task stops by itself
+// when its node cannot reach a leader, early enough to have ended before the copy takes over.
 
 import type { Task } from '../../api/objects.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
@@ -6,9 +7,9 @@ import { stopGraceMs } from '../tasks/service-settings.ts'
 
 /** A fenced task must keep running through a normal election. */
 const LEAST_ALONE_MS = 10_000
-/** for the engine to kill the container */
+/** The time that the engine gets to kill a container after its grace period. */
 const KILL_MS = 2_000
-/** for clocks that run at different speeds */
+/** A safety factor, because the clocks of the node and the leader may run at different speeds. */
 const DRIFT = 1.05
 
 /** `Task.stopAloneAfterMs` for a writer of a volume with these settings; Infinity: the task never stops by itself. */

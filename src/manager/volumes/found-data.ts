@@ -26,8 +26,8 @@ export function created(
 }
 
 /**
- * Call this when a missing volume's record leaves its node. Creates a record for the other data that the node has under that name, or a
- * slot could start elsewhere before the next survey finds that data.
+ * Call this when the record of a missing volume is removed or moves to another node. If the old node has other data under the volume's
+ * name, this creates a record for that data. Otherwise a slot could start elsewhere before the node's next report reveals the data.
  */
 export function uncovered(view: StoreView, volume: Volume, random: Random): Transaction {
   const { spec, nodeId, isReplaced, replacement: lineage } = volume

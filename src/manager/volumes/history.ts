@@ -6,7 +6,7 @@ import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
 import { lineageOf, settingsOf } from './volume-users.ts'
 
-/** Empty if the cluster was never restored. */
+/** The id of the cluster's current history, which changes with each restore. Empty if the cluster was never restored. */
 export function historyOf(view: StoreView): string {
   return view.cluster()?.history?.id ?? ''
 }
@@ -18,7 +18,10 @@ export function isUnheard(view: StoreView, nodeId: string): boolean {
   return node !== undefined && node.surveyedIn !== history?.id && history?.nodeIds.includes(nodeId) === true
 }
 
-/** Whether the node has not reported since the restore and has no session. It will not report the end of its tasks for a long time. */
+/**
+ * Whether the node has not reported its volumes since the restore and is not ready. Such a node will not report the end of its tasks for a
+ * long time, so callers do not wait for that report.
+ */
 export function isSilent(view: StoreView, nodeId: string): boolean {
   return isUnheard(view, nodeId) && view.get('node', nodeId)?.status.state !== 'ready'
 }
@@ -34,16 +37,21 @@ export function awaitedNodes(view: StoreView): readonly Node[] {
   return unheardNodes(view).filter((node) => !isDown(node))
 }
 
-/** The ids of the nodes that may have newer data than the volume, and have not said so yet. Its own node comes first. */
+/**
+ * The ids of the nodes that may have newer data than the volume, and have not said so yet. If the volume's own node is one of them, it
+ * comes first.
+ */
 export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[] {
   const history = view.cluster()?.history
   const lineage = lineageOf(volume)
   if (!history || lineage?.history === history.id) return []
   const listed = volume.copies.map(({ nodeId }) => nodeId)
   const holders = [...new Set([volume.nodeId, ...listed, ...(lineage?.holders ?? [])])]
-  // In these cases any node may have newer data. A missing volume or copy may have become a volume and moved on. An unused branch may be
-  // left from a failed move. An older swarmd does not record where its copies went. Data that only other slots have written may have
-  // replaced the claimed data.
+  // Any node may have newer data in these cases (`isAnywhere`):
+  // - Only slots without a claim have written the data, so it may have replaced the data that was claimed.
+  // - The volume or one of its copies is missing, so the data may have moved on to any node.
+  // - The branch was never used (state 0), so it may be a leftover of a failed move.
+  // - The volume has no lineage, because an older swarmd does not record where its copies went.
   const writers = lineage?.writers ?? []
   const isOfOthers =
     writers.length > 0 && !writers.some(({ slot }) => volume.slots.some((claim) => claim.slot === slot))
@@ -55,7 +63,7 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
     holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))
   const hasJoinedLater = (id: string): boolean =>
     id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
-  // `volume use` may have turned kept data into the volume. That is rare, so wait only for nodes that are not down.
+  // A user may have chosen data that a node had set aside (`volume use`). That is rare, so wait for such nodes only if they are not down.
   const keepers = view.volumesKeptFrom(volume.spec.Name).map(({ nodeId }) => nodeId)
   return [
     ...new Set([

@@ -1,5 +1,5 @@
-// Executes the steps that need nodes, and stores their results. A record may change during a job, so each result is checked against the
-// current records before it is stored.
+// Executes the steps that send commands to nodes (copy, move, rename), and stores their results. A volume's record may change during such a
+// job, so each result is checked against the current records before it is stored.
 
 import { LEVELS } from '../../api/feature-levels.ts'
 import { successorImage } from '../../api/images/next-image.ts'
@@ -102,7 +102,7 @@ async function advanceMove(
   const { group, view } = context
   switch (move.phase) {
     case 'copying':
-      // Survey the target first: a node that has just joined may have newer data than this volume.
+      // Ask the target for its volumes first: a node that has just joined may have newer data than this volume.
       await context.surveyor.survey(move.toNodeId, Number.MAX_SAFE_INTEGER, context.signal)
       await fetchImages(move.toNodeId, context)
       if (tasksMounting(view, group[0].nodeId, namesOf(group)).length > 0) await transfer.approach()
@@ -150,7 +150,8 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
     const command = { kind: 'install', volume, generation, labels, keepAs, replaces, history: historyOf(view) } as const
     lineages.set(record.id, parseLineage(await commands.call(toNodeId, command, signal)))
   }
-  // The data that was set aside on the target needs a record before its old record is removed, or its slot could start without it.
+  // The target has renamed its own volume of this name. Ask the target for its volumes, so that the renamed data gets a record before the
+  // move removes the old record. Otherwise the slot that owns that data could start without it.
   if (group.some(({ spec }) => view.volumeAt(toNodeId, spec.Name)))
     await context.surveyor.survey(toNodeId, Number.MAX_SAFE_INTEGER, signal)
   await store(context, (current) => completeMove(view, current, move, lineages, { nowMs: clock.wallMs(), random }))

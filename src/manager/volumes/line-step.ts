@@ -1,4 +1,5 @@
-// The steps with the highest priority: move claims to the valid data of a line, set replaced data aside, and record diverged data.
+// Settles conflicts between volumes of one line, before any copy or move begins: transfers claims to the valid volume, marks replaced data
+// for renaming, and records which volumes have diverged.
 
 import type { Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -14,7 +15,7 @@ import { relativesOf, rivalsOf } from './lines.ts'
 import { volumeReference } from './volume-texts.ts'
 import { lineageOf } from './volume-users.ts'
 
-/** Empty if the volume needs no change. */
+/** The transaction that makes the volume give way to a valid one, or updates its list of diverged volumes. Empty if no change is needed. */
 export function lineStep(view: StoreView, volume: Volume, context: ReconcileContext): Transaction {
   const valid =
     relativesOf(view, volume).find(({ other, standing }) => standing === 'replaced' && !other.move)?.other ??
@@ -25,7 +26,10 @@ export function lineStep(view: StoreView, volume: Volume, context: ReconcileCont
   return [updated(volume, { rivals: rivals.length > 0 ? rivals : undefined })]
 }
 
-/** Finds the data by its recorded writers if the backup predates the volume's first report and the volume's node is gone too. */
+/**
+ * Finds the data of a record that has no stamp (the backup predates the volume's first report) and whose node is gone. The data is
+ * recognized by its lineage, which lists a slot that claims this record as a writer. undefined unless exactly one volume matches.
+ */
 function heirOf(view: StoreView, { stamp, nodeId, awaits, slots, spec, copies }: Volume): Volume | undefined {
   if (stamp !== '' || awaits || copies.length > 0 || view.get('node', nodeId)) return undefined
   const isClaimed = ({ service, slot }: Lineage['writers'][number]): boolean =>

@@ -1,5 +1,5 @@
-// Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. One record follows its data through
-// moves, so two records are related only after a restore, after a machine has joined again, or after a user's choice.
+// Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. One record follows its data
+// through moves, so two records are related only after a restore, after a machine has joined again, or after a user's choice.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
@@ -9,7 +9,7 @@ import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
 import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
 
-/** A volume's status relative to another. `open`: undecided until a node reports or returns, or until a move ends. */
+/** A volume's status relative to another volume. `open` means undecided until a node reports or returns, or until a move ends. */
 export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
 
 export interface Relative {
@@ -31,7 +31,8 @@ export function relativesOf(view: StoreView, volume: Volume): readonly Relative[
     const standing = theirs && standingOf(view, { volume, lineage: own }, { volume: other, lineage: theirs })
     return standing ? [{ other, standing }] : []
   })
-  // Kept data of a later branch proves that the cluster has continued without this volume, even if the later volume is unknown.
+  // Data that a node has set aside may be of a branch that replaces this volume. That proves that the cluster has continued without this
+  // volume, even if no record of the later volume exists.
   const later = view.volumesKeptFrom(Name).filter((kept) => {
     const theirs = lineageOf(kept)
     return theirs && !isSpareOf(theirs, own) && replaces(theirs, own)
@@ -50,7 +51,10 @@ export function isContested(view: StoreView, volume: Volume): boolean {
   return relativesOf(view, volume).some(({ standing }) => standing !== 'valid')
 }
 
-/** The contested volumes of a name. A thousand nodes may each have one, so only those whose records hint at a relation are compared. */
+/**
+ * The volumes of this name for which `isContested` holds. A thousand nodes may each have a volume of the name, so this compares only
+ * volumes whose records suggest that they are related to another.
+ */
 export function contestedVolumes(view: StoreView, name: string): readonly Volume[] {
   const lines = groupBy(view.volumesNamed(name), (volume) => lineageOf(volume)?.line ?? volume.id)
   const suspects = [...lines.values()].flatMap((line) =>
@@ -67,7 +71,7 @@ interface Side {
   readonly lineage: Lineage
 }
 
-/** undefined if the two volumes are unrelated. Swapping the arguments swaps `valid` and `replaced`. */
+/** The standing of `one` relative to `other`; undefined if they are unrelated. Swapping the arguments swaps `valid` and `replaced`. */
 function standingOf(view: StoreView, one: Side, other: Side): Standing | undefined {
   const isReplacing = replaces(one.lineage, other.lineage) || replaces(other.lineage, one.lineage)
   if (one.lineage.line !== other.lineage.line && !isReplacing)
@@ -94,22 +98,26 @@ function prevails(view: StoreView, one: Side, other: Side): boolean | undefined 
 }
 
 /**
- * Whether the volume's machine may have rejoined as another node, so that two records describe the same folder. The old node then goes down
- * when its planned stop expires. A known divergence persists through a restart.
+ * Whether the volume's machine may have rejoined as another node, so that two records describe the same folder. If it has, the old node is
+ * marked down when its planned stop expires. False if the volume is already known to have diverged, so that a restart of its node does not
+ * hide the divergence.
  */
 function mayHaveRejoined(view: StoreView, { nodeId, rivals }: Volume): boolean {
   return rivals === undefined && view.get('node', nodeId)?.awayUntil !== undefined
 }
 
-/** A spare (a never-used copy of its parent) without a claim wins only once the parent is gone, since the parent may have newer writes. */
+/**
+ * Whether `spare` was created from `parent`, was never used and has no claim, while the parent still exists. Such a volume must not win
+ * over its parent, which may have newer writes.
+ */
 function isUnusedSpare(spare: Side, parent: Side): boolean {
   const hasNoClaim = spare.volume.slots.length === 0 && parent.volume.presence !== 'missing'
   return hasNoClaim && isSpareOf(spare.lineage, parent.lineage)
 }
 
 /**
- * Whether a slot of the claimed volume may have used the other data between the backup and the restore. This happens if the backup did not
- * know the slot, a user gave up the claimed volume, or an older swarmd, which keeps no lineage, recovered it.
+ * Whether a slot of the `claimed` volume may have used the other, unclaimed volume between the backup and the restore. This happens if the
+ * backup did not know the slot, a user gave up the claimed volume, or an older swarmd, which keeps no lineage, recovered it.
  */
 function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side): boolean {
   const history = historyOf(view)

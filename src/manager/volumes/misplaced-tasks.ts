@@ -48,7 +48,10 @@ function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
   return !isTiedHere && passes(filtersOfSlot(view, task), nodeInfoOf(node, view))
 }
 
-/** Whether a replica reads the volume or waits for it. A volume that a job has filled has no claims, but must still move in a drain. */
+/**
+ * Whether a replica reads the volume or waits for it. Claims do not show this: a volume that a job has filled has none, but a drain must
+ * still move it for its readers.
+ */
 export function hasReaders(view: StoreView, volume: Volume): boolean {
   const reads = (task: Task): boolean =>
     dataMounts(task).some((mount) => {

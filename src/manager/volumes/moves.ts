@@ -1,4 +1,4 @@
-// The transactions of a move. Until the last one, the old node has the valid volume, so after an abort the tasks run there again.
+// The transactions of a move. The old node has the valid volume until the last transaction, so after an abort the tasks run there again.
 
 import type { Task, Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -31,7 +31,7 @@ export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
   )
 }
 
-/** Whether the volume moves, and its problem is the failure of an earlier move. */
+/** Whether the volume's current move is a retry, that is, the volume's `problem` is the failure of an earlier move. */
 export function isRetry({ move, problem }: Volume): boolean {
   return move !== undefined && !isFromCopy(move) && problem?.action === 'move' && problem.nodeId !== ''
 }
@@ -65,7 +65,10 @@ export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, con
   return [unchanged(group[0]), ...(hasSuccessor ? [] : [successor]), ...plan.stop(task, 'shutdown')]
 }
 
-/** Records that the valid volumes are now on the target. @param lineages of the installed volumes, by id */
+/**
+ * Records that the valid volumes are now on the target.
+ * @param lineages the lineages of the installed volumes, by volume id
+ */
 export function completeMove(
   view: StoreView,
   group: VolumeGroup,
@@ -98,7 +101,10 @@ export function completeMove(
   })
 }
 
-/** Aborts a move. @param reason undefined if the abort is not a failure */
+/**
+ * Aborts a move.
+ * @param reason why the move has failed; undefined if the abort is not a failure
+ */
 export function abandonMove(
   view: StoreView,
   group: VolumeGroup,

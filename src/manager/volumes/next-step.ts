@@ -36,10 +36,10 @@ export type VolumeStep =
   | { readonly kind: 'write'; readonly transaction: Transaction }
   | VolumeJob
 
-/** A step that needs nodes. `nodeId` is the node on which it writes. */
+/** A step that sends commands to nodes. `nodeId` is the node whose disk the step changes. */
 export type VolumeJob = { readonly nodeId: string } & (
   | { readonly kind: 'copy' }
-  /** does the work of the move's phase */
+  /** Does the work of the move's current phase: copies the data, or turns the copy into the volume. */
   | { readonly kind: 'move'; readonly move: VolumeMove }
   | { readonly kind: 'rename'; readonly volume: Volume; readonly left: LeftVolume }
 )
@@ -106,7 +106,8 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   if (cause === 'drain' && phase === 'copying' && source?.spec.Availability !== 'drain')
     return 'its node is no longer drained'
   if (phase !== 'installing') return moveObstacle(view, group, toNodeId)
-  // The target's own volume may already be set aside. So the only obstacle now is a writer that was assigned there as the move began.
+  // In the phase `installing`, the target may already have renamed its own volume of this name, so the usual checks no longer apply. The
+  // target is refused only if a task writes to that name there, having been assigned just as the move began.
   if (tasksMounting(view, toNodeId, namesOf(group), 'writing').length > 0) return targetObstacle(view, group, toNodeId)
   // If the target has the only usable copy, wait for it even while it is down.
   const isLastHope = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
@@ -166,7 +167,7 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
     targets.length < wanted
       ? `${targets.length} of ${wanted} copies are possible: no further node can take it with its tasks${refusals(view, group, targets)}`
       : ''
-  // A failure stays visible until a copy succeeds.
+  // The message of a failed copy stays on the volume until a copy succeeds, so do not replace it with `lack`.
   const shown =
     first.problem?.action === 'copy' && first.problem.nodeId && next ? undefined : showing(group, 'copy', lack, nowMs)
   if (shown) return shown
@@ -174,7 +175,7 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
   return { kind: 'rest', untilMs: next === undefined ? nowMs + RETRY_MS : dueMs(next) }
 }
 
-/** The first reasons for which nodes cannot take the volumes. */
+/** A text that says for the first few other nodes why they cannot take the volumes. */
 function refusals(view: StoreView, group: VolumeGroup, targets: readonly string[]): string {
   const others = view.list('node').filter(({ id }) => id !== group[0].nodeId && !targets.includes(id))
   const reasons = others
@@ -183,7 +184,10 @@ function refusals(view: StoreView, group: VolumeGroup, targets: readonly string[
   return reasons.length > 0 ? ` (${reasons.sort().join('; ')})` : ''
 }
 
-/** A copy that exceeds its pause limit interrupts the service for nothing, so its retries back off. Changing the limit ends the delay. */
+/**
+ * The delay before a failed copy is tried again. A copy that pauses the containers for longer than `maxPauseMs` fails and has interrupted
+ * the service for nothing, so such retries back off. If the user changes that limit, the copy is tried again at once.
+ */
 function copyRetryMs(problem: VolumeProblem | undefined, everyMs: number, maxPauseMs: number): number {
   const { count = 0, maxPauseMs: limitMs } = problem?.overrun ?? {}
   if (count === 0) return Math.min(everyMs, 2 * RETRY_MS)
@@ -195,7 +199,8 @@ function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeS
     for (const left of volume.leftBehind) {
       const { nodeId } = left
       const node = view.get('node', nodeId)
-      // A writer of another volume with that name is no obstacle, because the node renames only the volume with this stamp.
+      // A task that writes to this name delays the renaming, unless it uses a newer, claimed volume: the node renames only the volume that
+      // has the stamp in `left`.
       const isWritten =
         !view.volumeAt(nodeId, volume.spec.Name)?.slots.length &&
         tasksMounting(view, nodeId, [volume.spec.Name], 'writing').length > 0
@@ -223,7 +228,10 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
 }
 
-/** Whether a removed service may be deployed again and need the volume, whose node was removed too. Its next labels decide that. */
+/**
+ * Whether the volume has data that only removed services claim. Its record then stays even if its node was removed, because such a service
+ * may be deployed again, and only its labels at that time say whether it needs the data.
+ */
 function awaitsService(view: StoreView, { slots, presence, storage, spec }: Volume): boolean {
   const hasData = presence === 'present' && storage !== 'shared' && !spec.Name.startsWith('/')
   return hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
@@ -244,7 +252,10 @@ export function failedCopy(
   )
 }
 
-/** Shows why no attempt is possible, or clears such a problem if `message` is empty. undefined if nothing changes. */
+/**
+ * The step that stores `message` as the volumes' problem, to tell users why `action` cannot be attempted. An empty `message` clears such a
+ * problem. undefined if the records need no change.
+ */
 function showing(
   group: VolumeGroup,
   action: VolumeProblem['action'],
@@ -254,14 +265,14 @@ function showing(
   const problem = message ? { action, nodeId: '', message, at: formatTime(nowMs) } : undefined
   const differs = ({ problem: shown }: Volume): boolean => {
     if (!shown?.nodeId) return (shown?.message ?? '') !== message
-    // A recent failure stays, because its time delays the next attempt and a command may be waiting for its text.
+    // Do not overwrite a recent failure of another action: the next attempt is timed from it, and a command may be waiting for its text.
     return message !== '' && (shown.action === action || endOfWait(parseTime(shown.at), RETRY_MS, nowMs) <= nowMs)
   }
   const changes = group.filter(differs).map((volume) => updated(volume, { problem }))
   return changes.length > 0 ? write(changes) : undefined
 }
 
-/** The cause of a failure may be the source, so the delay applies to every target. */
+/** When `action` may be tried again after a failure. The delay applies to every target, because the source node may have been the cause. */
 function retryAtMs({ problem }: Volume, action: VolumeProblem['action'], delayMs: number, nowMs: number): number {
   return problem?.action === action && problem.nodeId !== '' ? endOfWait(parseTime(problem.at), delayMs, nowMs) : 0
 }

@@ -28,13 +28,15 @@ import {
 } from './volume-users.ts'
 
 export interface KeeperContext extends ReconcileContext {
-  /** wall time; until the nodes have connected, their records date from before it */
+  /** When this manager became the leader (wall time). Until a node has connected to this leader, its record shows an earlier state. */
   readonly leadsSinceMs?: number
 }
 
 export type Takeover =
   | { readonly kind: 'due'; readonly atMs: number; readonly copy: VolumeCopy }
-  /** `reason` is empty if no label asks for a takeover. */
+  /**
+   * No copy takes over automatically. `reason` says why; it is empty if no takeover is wanted, for example because no label asks for one.
+   */
   | { readonly kind: 'never'; readonly reason: string }
 
 export function takeoverOf(
@@ -60,7 +62,8 @@ export function takeoverOf(
   if (ageAtLossMs(copy, lostMs, context.nowMs) > maxAgeMs)
     return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
   if (!holder) return { kind: 'due', atMs: context.nowMs, copy }
-  // Count from the return of the copy's node: what kept it away, such as a power cut, may keep the volume's node away just as long.
+  // Count the wait from the return of the copy's node, if that is later than the loss. Whatever kept the copy's node away, such as a power
+  // cut, may keep the volume's node away just as long.
   const returns = [parseTime(target.readySince ?? ''), context.leadsSinceMs ?? 0]
   const sinceMs = Math.max(lostMs, ...returns.filter((atMs) => atMs > 0 && !isFromTheFuture(atMs, context.nowMs)))
   const fencedMs = tasksMounting(view, nodeId, namesOf(group), 'writing').map(fencedWithinMs)
@@ -73,13 +76,19 @@ export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCop
   return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId, true))
 }
 
-/** If only one of the two times is in the future, they come from different clocks. The copy's current age is then an upper bound. */
+/**
+ * How old the copy was when the volume's node was lost. If only one of the two times is in the future, they come from different clocks and
+ * cannot be compared. The copy's current age is then returned as an upper bound.
+ */
 function ageAtLossMs({ takenAt }: VolumeCopy, lostMs: number, nowMs: number): number {
   const takenMs = parseTime(takenAt)
   return isFromTheFuture(takenMs, nowMs) === isFromTheFuture(lostMs, nowMs) ? lostMs - takenMs : ageMs(takenMs, nowMs)
 }
 
-/** Kept data of the volume that is newer than the copy. The volume may have been set aside between the backup and the restore. */
+/**
+ * Finds data of the volume's branch that a node has set aside under another name, and that is newer than the copy. Such data exists if the
+ * volume was set aside between the backup and the restore.
+ */
 function keptAfter(view: StoreView, volume: Volume, { takenAt }: VolumeCopy): readonly Volume[] {
   const branch = lineageOf(volume)?.branch
   return view
@@ -88,7 +97,7 @@ function keptAfter(view: StoreView, volume: Volume, { takenAt }: VolumeCopy): re
     .filter(({ lineage }) => lineage && lineage.branch === branch && lineage.writtenAt > takenAt)
 }
 
-/** Whether a replica needs the data now. Other data can wait for its node, so that no write is lost. */
+/** Whether a replica needs the data now. If none does, it is better to wait for the volume's node, because a copy may lack writes. */
 function isWanted(view: StoreView, volume: Volume): boolean {
   return usersOf(view, volume).some(
     ({ service, slot }) =>

@@ -27,8 +27,8 @@ const PHASES: Readonly<Record<VolumeMove['phase'], string>> = {
 type Finding = Omit<HoldJson, 'ID' | 'Subject'>
 
 /**
- * Lists the volumes that need the node; empty if it can leave. `swarm leave` and `node rm` wait if all holds will end by themselves
- * (`Passes`), and refuse otherwise. The id of a hold is that of its group's first volume.
+ * Lists the holds on the node: one for each group of volumes that keeps it from leaving. `swarm leave` and `node rm` wait if all holds will
+ * end by themselves (`Passes`), and refuse otherwise. The id of a hold is that of its group's first volume.
  */
 export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): readonly HoldJson[] {
   const node = view.get('node', nodeId)
@@ -51,7 +51,7 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
   return holds.length > 0 ? holds : asUnheard(view, node)
 }
 
-/** The records do not show what data the node has received since the backup. */
+/** The hold on a node that has not reported since a restore: the records do not show what data the node has received since the backup. */
 function asUnheard(view: StoreView, node: Node): readonly HoldJson[] {
   if (!isUnheard(view, node.id)) return []
   const volume = view.list('volume').find((one) => isUsed(view, [one]) && nodesInDoubt(view, one).includes(node.id))
@@ -100,7 +100,7 @@ function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle:
   return { Passes: true, State: problem.message, FailedAt: problem.at, Loss, Advice }
 }
 
-/** @param obstacle empty if the only problem is that there is no target */
+/** @param obstacle why the volumes cannot leave their node; empty if the only problem is that no other node can take them */
 function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
   const [first] = group
   const fixed = group.find(({ storage }) => storage !== 'plain')
@@ -129,7 +129,7 @@ function asTarget(view: StoreView, group: VolumeGroup, node: Node): Finding | un
   return { Passes: false, State: moveText(view, move), Loss: 'the move fails', Advice }
 }
 
-/** Until a recovery has ended, nobody knows whether the copy can be used. */
+/** The hold while a copy replaces a lost volume. The node must stay, because nobody knows before the end whether the copy can be used. */
 function recovering(view: StoreView, group: VolumeGroup, move: VolumeMove, Loss: string): Finding {
   const [first] = group
   const problem = first.problem ? ` (${first.problem.message})` : ''
@@ -167,7 +167,10 @@ function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: nu
   }
 }
 
-/** Old data must be renamed first, or it would be mistaken for the volume if the machine ever ran the service again. */
+/**
+ * The hold on a node that still has outdated data of a volume that has moved away. That data must be renamed before the node leaves, or it
+ * would be mistaken for the volume if the machine ever ran the service again.
+ */
 function asFormerHolder(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
   const isRenamed = ({ leftBehind, problem, move, spec }: Volume): boolean =>
     leftBehind.some(({ nodeId }) => nodeId === node.id) &&
@@ -186,12 +189,15 @@ function isRecent({ meta }: Node, nowMs: number): boolean {
   return Math.abs(nowMs - parseTime(meta.updatedAt)) < SETTLE_MS
 }
 
-/** An unknown node is away only after SETTLE_MS: all nodes are briefly unknown after an election, but lost ones stay so after a restore. */
+/**
+ * Whether the node is removed, down or unreachable. A node in the state `unknown` counts only after SETTLE_MS, because an election makes
+ * all nodes unknown for a moment, whereas a lost node stays unknown after a restore.
+ */
 function isAway(node: Node | undefined, nowMs: number): boolean {
   return !node || isDown(node) || (node.status.state !== 'ready' && !isRecent(node, nowMs))
 }
 
-/** The whole copies that remain without the node, the newest first. */
+/** The copies on other nodes than `nodeId` that contain all volumes of the group, the newest first. */
 function copiesWithout(view: StoreView, group: VolumeGroup, nodeId: string): readonly VolumeCopy[] {
   return wholeCopies(group).filter((copy) => copy.nodeId !== nodeId && view.get('node', copy.nodeId))
 }

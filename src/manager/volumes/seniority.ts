@@ -9,7 +9,10 @@ import type { StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isInService, usersOf } from './volume-users.ts'
 
-/** Claims without a time sort last. They come from an older swarmd and belong to removed slots, since running tasks' claims get a time. */
+/**
+ * Sorts the oldest claim first, and claims without `since` last. An older swarmd has created those, and they belong to removed slots,
+ * because `since` is added to the claims of running tasks.
+ */
 export function bySeniority(a: VolumeSlot, b: VolumeSlot): number {
   return compareText(a.since ?? '~', b.since ?? '~') || a.slot - b.slot
 }
@@ -41,7 +44,10 @@ function isSucceeded(view: StoreView, service: Service, own: readonly Volume[]):
   })
 }
 
-/** A service's only replica ranks before removed slots, even with younger data. Otherwise scaling to 0 and back would abandon its data. */
+/**
+ * The `since` of a new claim. If the service has no other replica, the claim is backdated to the oldest claim of its removed slots.
+ * Otherwise scaling to 0 and back would prefer a removed slot, and abandon the data of this replica.
+ */
 export function seniorityOfNew(view: StoreView, task: Task, since: string): string {
   const others = view
     .volumesOfService(task.serviceName)
@@ -52,7 +58,7 @@ export function seniorityOfNew(view: StoreView, task: Task, since: string): stri
 
 /**
  * The volume of this name that the slot inherits from a removed service: the first slot gets the data of the most senior slot, and so on.
- * If there are several removed services, the most recent one counts.
+ * If several removed services claim volumes of this name, the one with the newest claim counts.
  */
 export function leftTo(
   view: StoreView,

@@ -36,7 +36,10 @@ export type SlotData =
     }
   /** Several nodes have data under the name, and nothing says which is meant. */
   | { readonly kind: 'ambiguous'; readonly volumes: readonly [Volume, ...Volume[]] }
-  /** The task starts with a new volume. `passedOver`: existing data that its constraints exclude, or that a new replica does not get. */
+  /**
+   * The task starts with a new volume. `passedOver` is existing data that the task does not get, because its constraints exclude that node
+   * or because it is an additional replica.
+   */
   | { readonly kind: 'none'; readonly preferredNodeId?: string | undefined; readonly passedOver?: Volume | undefined }
 
 export function slotData(view: StoreView, task: Task, mount: DataMount): SlotData {
@@ -48,8 +51,9 @@ export function slotData(view: StoreView, task: Task, mount: DataMount): SlotDat
 }
 
 /**
- * The volumes of other replicas that a slot may use while its own node cannot take it, which suits replicas with a cache. The slot keeps
- * its claim. A replica that was added after the node was lost does not count, because it has no real data.
+ * The volumes of other replicas that a slot may borrow while the node of its own volume cannot run its task. This suits replicas whose
+ * volume is a cache. The slot keeps its claim on its own volume. A replica that was added after that node went down lends nothing, because
+ * it has no real data.
  */
 export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Volume): readonly Volume[] {
   const { copies, hasOneWriter } = mountSettings(view, task.serviceId, mount, own)
@@ -80,7 +84,8 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     !isAbandoned(view, volume)
   const known = written.find(isOwn) ?? claimedByOthers(view, task, mount, namesakes, isFirst) ?? written[0]
   if (known) return found([known])
-  // After a restore, the slot's data may be recorded only as the `replacement` of a volume that has left that node.
+  // After a restore, the slot's data may have no record of its own. It then appears only as the `replacement` in the record of a missing
+  // volume of the same name.
   const hasWritten = (volume: Volume): boolean =>
     hasWriter(view, volume, task) || namesWriter(view, volume.replacement, task)
   if (!isFirst) return { kind: 'none', passedOver: namesakes.find(hasWritten) }
@@ -101,7 +106,12 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
 }
 
-/** @param isFirst only the first slot shares another service's volume, so that the other replicas still spread over the nodes */
+/**
+ * A volume that the task should use although its slot has no claim on it: that of another or a removed service, or one that the slot shared
+ * with another replica before a restore.
+ * @param isFirst whether the task's slot is the service's first. Only that slot shares another service's volume, so that the other replicas
+ *   still spread over the nodes.
+ */
 function claimedByOthers(
   view: StoreView,
   task: Task,
@@ -187,7 +197,10 @@ function namesWriter(view: StoreView, lineage: Lineage | undefined, task: Task):
   )
 }
 
-/** Whether the volume has data of a slot. A reader's volume that the engine filled from the image has none, nor does a global task's. */
+/**
+ * Whether the volume may contain data that a slot has written. False for a volume that is only read, which the engine has filled from the
+ * image, and for the volume of a global service's task.
+ */
 function holdsData(view: StoreView, volume: Volume): boolean {
   if (volume.slots.length > 0 || volume.presence !== 'present') return true
   const mounting = tasksMounting(view, volume.nodeId, [volume.spec.Name])

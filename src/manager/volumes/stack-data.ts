@@ -20,7 +20,7 @@ export function removalObstacle(view: StoreView, stack: string, nodeId: string, 
     return `it is being moved: wait, or end that with \`swarmctl volume move --stop ${volumeReference(view, moving)}\``
   if (isDown(view.get('node', nodeId)))
     return `its node is down: repeat this when the node is back; ${force} gives the volume up, and leaves its data there`
-  // Without the record, that older data would count as the newest when its node returns.
+  // Without the volume's record, outdated data on a node that is down would count as the newest data when that node returns.
   const old = view.volumeAt(nodeId, name)?.leftBehind.find((left) => isDown(view.get('node', left.nodeId)))
   return old
     ? `node ${nodeName(view, old.nodeId)} is down, and has older data of it: repeat this when that node is back or removed`
@@ -28,8 +28,9 @@ export function removalObstacle(view: StoreView, stack: string, nodeId: string, 
 }
 
 /**
- * As `removalObstacle`, for a record whose volume no engine has listed.
- * @param before the record when the engines were asked. A volume that has arrived since then is in no list, although its node has it.
+ * Like `removalObstacle`, for a record whose volume was in no engine's list of volumes.
+ * @param before the record as it was when the engines were asked. A volume that has moved since then may be in no list, although its new
+ *   node has it.
  */
 export function unlistedObstacle(view: StoreView, stack: string, volume: Volume, before: Volume | undefined): string {
   const obstacle = removalObstacle(view, stack, volume.nodeId, volume.spec.Name)
@@ -44,7 +45,8 @@ export function outsideUser(view: StoreView, stack: string, nodeId: string, volu
   if (mounting) return mounting.spec.Name
   // A job has no claim, so data that it has written still belongs to the stack.
   const claims = view.volumesNamed(name).flatMap(({ slots }) => slots)
-  // Prefer the claim's stack: the name `shop_v2_db` could be `v2_db` in stack `shop`, or `db` in stack `shop_v2`.
+  // Use the stack stored in the claim if there is one. The service's name is ambiguous: `shop_v2_db` could be `v2_db` in stack `shop`, or
+  // `db` in stack `shop_v2`.
   const isOutside = (claim: Pick<VolumeSlot, 'service' | 'stack'>): boolean =>
     claim.stack === undefined ? !claim.service.startsWith(`${stack}_`) : claim.stack !== stack
   const [last] = (volume?.lineage?.writers ?? []).flatMap(({ service }) =>

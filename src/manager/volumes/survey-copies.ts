@@ -11,23 +11,23 @@ import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
 import { groupOf, lineageOf, storedAs } from './volume-users.ts'
 
-/** One whole copy on a node's disk. */
+/** One completed copy of a volume on a node's disk. */
 export interface FoundCopy {
   readonly id: string
   readonly generation: number
-  /** empty if unknown */
+  /** When the copy was taken (RFC 3339); empty if unknown. */
   readonly takenAt: string
   readonly lineage: Lineage | undefined
 }
 
 export interface CopySurvey {
-  /** by the id of a record: the copy that it should list for the node; undefined: none */
+  /** For each volume id, the copy that its record should list for this node; undefined if it should list none. */
   readonly listed: ReadonlyMap<string, VolumeCopy | undefined>
-  /** by the id of a record: its lineage, if a copy shows that the volume has had a later state than the record knows */
+  /** The corrected lineage for each volume id whose copy shows that the volume has reached a later state than its record says. */
   readonly reached: ReadonlyMap<string, Lineage>
   /** for each volume without a record, its newest copy */
   readonly orphans: readonly FoundCopy[]
-  /** copies of a replaced branch with writes that the valid data lacks, which should become kept volumes */
+  /** Copies of a replaced branch that contain writes which the valid volume lacks. They should be preserved as volumes of another name. */
   readonly strays: readonly (FoundCopy & { readonly lineage: Lineage })[]
 }
 
@@ -129,7 +129,7 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
   return owner?.[0] ?? (related.length === 0 && named && isUsable(named, nodeId, copy) ? named : undefined)
 }
 
-/** Whether a recovery has used an older copy than this one. Without a lineage, only the times can show that. */
+/** Whether a recovery has used an older copy than this one. Only for a copy without a lineage, which has to be judged by its time. */
 function isPassedOver({ recovery }: Volume, { lineage, takenAt }: FoundCopy): boolean {
   return !lineage && recovery !== undefined && recovery.takenAt < takenAt && takenAt < recovery.at
 }
@@ -141,7 +141,7 @@ function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volum
   })
 }
 
-/** A copy of another line counts only if the record lists it. */
+/** Whether the copy may stand in for the volume. A copy from a different line may do so only if the volume's record already lists it. */
 function isUsable(volume: Volume, nodeId: string, copy: FoundCopy): boolean {
   return (
     !copy.lineage ||

@@ -1,5 +1,5 @@
-// Compares the records of a node with what the node has, and returns the changes that repair the records. The node's report is
-// authoritative: a survey only records it, and line-step.ts decides on the consequences. Pure.
+// A survey compares the volume records of a node with the volumes and copies that the node reports, and returns the changes that repair the
+// records. The node's report is authoritative: a survey only records it, and line-step.ts decides on the consequences. Pure.
 
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
@@ -32,7 +32,10 @@ import {
 /** Smaller changes of size are not worth a write. */
 const SIZE_TOLERANCE = 0.01
 
-/** The node's tasks that lack a claim or its time, because they started before an upgrade or before a label was set to `stay`. */
+/**
+ * The node's tasks that write to a volume without a claim on it, or whose claim has no `since`. Such a task started before an upgrade, or
+ * before a label was set to `stay`.
+ */
 export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
   return view
     .tasksOfNode(nodeId)
@@ -56,7 +59,7 @@ export interface Survey {
 export interface Asked {
   /** the store's index when the node was asked */
   readonly index: number
-  /** Copies were being deleted meanwhile, so those that the records do not list may be gone. */
+  /** True if copies were being deleted while the node was asked. A reported copy that no record lists may then be gone already. */
   readonly isDropping?: boolean
 }
 
@@ -75,7 +78,7 @@ export function surveyNode(
 }
 
 class SurveyPass {
-  /** by the id of the record; a survey changes each at most once */
+  /** The changes by volume id. A survey changes each record at most once. */
   readonly changes = new Map<string, Change>()
   isOutdated = false
   readonly #view: StoreView
@@ -115,7 +118,7 @@ class SurveyPass {
   discover(volumes: readonly FoundVolume[]): void {
     const [view, nodeId] = [this.#view, this.#nodeId]
     const hostname = view.get('node', nodeId)?.description.Hostname
-    // The volume that an import expects here is missing if the node lacks it.
+    // An import creates records that name their node by its host name. Assign them to this node, as missing if the node lacks the volume.
     for (const volume of hostname ? view.volumesOfNode(hostname).filter(({ awaits }) => awaits === 'node') : []) {
       const here = view.volumeAt(nodeId, volume.spec.Name)
       this.isOutdated = true
@@ -271,7 +274,10 @@ function isSameState(one: Lineage | undefined, other: Lineage | undefined): bool
   return (['stamp', 'branch', 'state', 'writtenAt'] as const).every((field) => one?.[field] === other?.[field])
 }
 
-/** Whether the volume is an empty shell, as a move leaves while ended containers refer to it. One that moved here and was used is not. */
+/**
+ * Whether the volume is only an empty leftover, such as a move leaves behind while ended containers still refer to the volume. An empty
+ * volume that has moved to this node and was given to a writer is not a leftover.
+ */
 function isShell({ isEmpty, lineage }: FoundVolume): boolean {
   return isEmpty && !(lineage && lineage.past.length > 0 && lineage.grants > 0)
 }
@@ -284,7 +290,7 @@ function isSameData(volume: Volume, found: FoundVolume): boolean {
     if (replaces(lineage, known)) return true
     if (replaces(known, lineage)) return false
   }
-  // A volume without a stamp may be a new, empty one.
+  // If the record has no stamp, only a volume with content counts as the missing one, because an empty one may be new.
   if (volume.presence === 'missing') return found.stamp === volume.stamp || (volume.stamp === '' && !found.isEmpty)
   return stampsMatch(volume.stamp, found.stamp)
 }
@@ -324,7 +330,7 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
   })
 }
 
-/** Creates a record for a copy without one, so that a user can see it, and start from it or delete it. */
+/** Creates a volume record for a copy that belongs to no record, so that a user can see the copy, and start from it or delete it. */
 function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: ReconcileContext): Volume {
   const { lineage } = copy
   const volume = newVolume(random.id(), {

@@ -1,4 +1,5 @@
-// Asks nodes for their volumes and repairs the records: when a node connects, when a task with a volume starts or ends, and from time to time.
+// Asks nodes for their volumes and repairs the records (survey.ts). It asks when a node connects, when a task with a volume starts or ends,
+// and from time to time.
 
 import { setMaxListeners } from 'node:events'
 import { dataMounts } from '../../api/data-mounts.ts'
@@ -46,7 +47,7 @@ export class Surveyor {
   readonly #options: VolumeLoopOptions
   readonly #due = new Set<string>()
   readonly #asking = new Set<string>()
-  /** deletions of copies that have begun and ended */
+  /** Counts the calls of `dropping` that have begun and ended, so that a survey can tell whether copies were deleted while it ran. */
   readonly #drops = { begun: 0, ended: 0 }
   #scope: Scope | undefined
 
@@ -102,7 +103,7 @@ export class Surveyor {
     return inventory
   }
 
-  /** Runs work that deletes copies and their entries in the records, so that no survey puts an entry back. */
+  /** Runs `work`, which deletes copies and removes them from the records. A survey that overlaps with it does not add them back. */
   async dropping<T>(work: () => Promise<T>): Promise<T> {
     this.#drops.begun++
     try {

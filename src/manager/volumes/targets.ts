@@ -24,7 +24,7 @@ import {
   type VolumeGroup,
 } from './volume-users.ts'
 
-/** One transaction changes all records of a group. */
+/** The size of a group of volumes is limited, because one transaction must change all its records. */
 const MAX_GROUP_SIZE = 32
 const UNHEARD = 'has not reported its volumes since the restore'
 
@@ -35,7 +35,10 @@ export function nodeObstacle(node: Node | undefined): string {
   return node.description.VolumeProblem ?? 'its swarmd is too old to copy volumes'
 }
 
-/** The names of the ready nodes to which the node's tunnels are broken. Transfers do not use tunnels, but the tasks' traffic does. */
+/**
+ * The names of the ready nodes that this node cannot reach over the overlay networks. That does not hinder a transfer, but it would hinder
+ * the traffic of tasks that move to this node.
+ */
 export function cutPeers(view: StoreView, nodeId: string): readonly string[] {
   const ids = new Set(view.get('node', nodeId)?.dataPath?.brokenPaths?.map((path) => path.nodeId))
   return [...ids].flatMap((id) => (view.get('node', id)?.status.state === 'ready' ? nodeName(view, id) : [])).sort()
@@ -63,7 +66,10 @@ export function receiverObstacle(view: StoreView, nodeId: string): string {
   return nodeObstacle(view.get('node', nodeId)) || (isUnheard(view, nodeId) ? `it ${UNHEARD}` : '')
 }
 
-/** Why the node cannot take the volumes with their tasks; empty if it can. @param hasData its copy is to become the volume */
+/**
+ * Why the node cannot take the volumes with their tasks; empty if it can.
+ * @param hasData true for a recovery, in which the node's existing copy becomes the volume
+ */
 export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: string, hasData = false): string {
   const node = view.get('node', nodeId)
   if (nodeId === group[0].nodeId) return 'it has the volume already'
@@ -97,7 +103,10 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   return ''
 }
 
-/** Whether the node's own volume of that name must stay. That of a removed replica is set aside for a more senior or running one. */
+/**
+ * Whether the target node has a volume of the same name that must not be replaced. A volume that only removed replicas claim may be set
+ * aside, to make room for a replica that is running or more senior.
+ */
 function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
   const there = view.volumeAt(nodeId, volume.spec.Name)
   if (!there) return false
@@ -110,7 +119,10 @@ function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
   return there.storage !== 'plain' || there.move !== undefined || !there.slots.every(givesWay)
 }
 
-/** One task for each slot that would follow the volumes. A service without such a slot gets one too, because its constraints count. */
+/**
+ * The tasks that the target node would have to run: one for each live slot that uses the volumes. A service without a live slot gets a
+ * made-up task, so that its constraints are checked too.
+ */
 function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
   const users = group.flatMap((volume) => usersOf(view, volume))
   return [...new Set(users.map(({ service }) => service))].flatMap((service) => {
@@ -128,7 +140,8 @@ function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
 
 /**
  * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those with the fewest broken tunnels, then
- * those without other data under the name, then those with the fewest volumes and copies. A node on which the last attempt has failed comes last.
+ * those without other data under the name, then those with the fewest volumes and copies. A node on which the last copy or move has failed
+ * comes last.
  */
 export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<string, undefined> {
   const [{ copies, problem }] = group

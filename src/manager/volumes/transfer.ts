@@ -12,7 +12,7 @@ import type { Links, Way } from '../links/links.ts'
 import type { NodeCommands, OpenCommand } from '../links/node-commands.ts'
 import type { VolumeGroup } from './volume-users.ts'
 
-/** Much may have changed during a long pass, so another one follows before the tasks are paused or stopped. */
+/** If a pass over the running volumes takes this long, much may have changed meanwhile, so another pass follows before the tasks pause. */
 const LONG_PASS_MS = 5_000
 const MAX_LIVE_PASSES = 3
 
@@ -27,7 +27,7 @@ export interface TransferOptions {
   readonly signal: AbortSignal
 }
 
-/** A receiver that waits for one volume. */
+/** An open `receive` command on the target node, which waits for the data of one volume. */
 interface Receiving {
   readonly volume: Volume
   readonly command: OpenCommand
@@ -60,14 +60,14 @@ export class Transfer {
   }
 
   /**
-   * Copies the rest while nothing writes to the volumes, and seals the copy.
-   * @param maxPauseMs 0 if the tasks have stopped
+   * Copies the remaining changes while nothing writes to the volumes, and marks the copy as complete.
+   * @param maxPauseMs how long the containers that write may be paused; 0 if their tasks have stopped
    */
   async finish(generation: number, maxPauseMs: number): Promise<VolumeCopy> {
     const { group, toNodeId, history, commands, clock, signal } = this.#options
     const holders = [...new Set([toNodeId, ...group.flatMap(({ copies }) => copies.map(({ nodeId }) => nodeId))])]
     const takenAt = formatTime(clock.wallMs())
-    // Receivers connect and prepare before the pause, and sync their disks after it.
+    // To keep the containers' pause short, the receivers connect and prepare before it, and sync their disks after it.
     const pauseMs = await this.#withReceivers(group, false, (receivers) =>
       commands.during(
         group[0].nodeId,

@@ -24,8 +24,8 @@ interface Tie {
 }
 
 /**
- * undefined if the task has no local data.
- * @param others the task's other filters
+ * The placement filter for the task's volumes; undefined if the task has no local data.
+ * @param others the task's other placement filters
  */
 export function volumeFilter(view: StoreView, given: Task, others: readonly Filter[]): VolumeFilter | undefined {
   const task = inItsSlot(given)
@@ -75,7 +75,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   }
 }
 
-/** All filters of the task. */
+/** All placement filters of the task, including the one for its volumes. */
 export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter[] {
   const others = filtersOfSlot(view, task)
   const own = volumeFilter(view, task, others)
@@ -91,7 +91,10 @@ function closedFor(view: StoreView, name: string): readonly string[] {
   ]
 }
 
-/** Why a writer without a claim must wait: a node that has not reported since the restore may have its data, or several nodes do. */
+/**
+ * Why a writer without a claim must wait: a node that has not reported since the restore may have its data, or several nodes have data of
+ * that name. undefined if the task need not wait.
+ */
 function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, data: SlotData): string | undefined {
   if (!writes || data.kind === 'any' || data.kind === 'own') return undefined
   const isKnown = data.kind === 'found' && (data.volumes[0].slots.length > 0 || !hasLastingSlot(view, task))
@@ -100,7 +103,10 @@ function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, 
   return data.kind === 'ambiguous' ? ambiguityText(view, data.volumes) : undefined
 }
 
-/** A single-writer volume is unavailable to other replicas, even while its own replica is not running. */
+/**
+ * The nodes on which another replica has claimed a single-writer volume of this name. The task must not use such a volume, even while that
+ * replica is not running.
+ */
 function takenFrom(view: StoreView, task: Task, mount: DataMount): readonly string[] {
   const isOthers = (volume: Volume): boolean =>
     mountSettings(view, task.serviceId, mount, volume).hasOneWriter &&
@@ -131,7 +137,7 @@ function nodesFor(
 ): readonly string[] {
   const node = view.get('node', own.nodeId)
   const lasting = others.filter(({ dependsOnTasks }) => !dependsOnTasks)
-  // After an election, a node is unknown only briefly, so do not borrow another volume for that.
+  // A node's state is `unknown` for a moment after an election. That is no reason to borrow the volume of another replica.
   const isOpen = node && (node.status.state === 'unknown' || passes(lasting, nodeInfoOf(node, view)))
   const lenders = isOpen && own.presence !== 'missing' ? [] : usableNodes(view, lendersTo(view, task, mount, own))
   return lenders.length > 0 ? lenders : usableNodes(view, [own])

@@ -1,5 +1,5 @@
 // Copies and moves volumes. As a controller, it asks next-step.ts about each changed volume, and the loop proposes the writes. Steps that
-// need nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes.
+// send commands to nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes.
 
 import { setMaxListeners } from 'node:events'
 import { dataMounts } from '../../api/data-mounts.ts'
@@ -17,11 +17,16 @@ import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
 import type { VolumeLoopOptions } from './surveyor.ts'
 import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
 
-/** All bytes may have to pass through the leader. Copies and moves each have this limit; a move whose tasks have stopped is exempt. */
+/**
+ * Limits parallel transfers, because all their bytes may have to pass through the leader. Copies and moves are counted separately. A move
+ * whose tasks have stopped is exempt.
+ */
 const TRANSFERS_AT_ONCE = 4
 const RETRY_MS = 1_000
 const MAX_INTERRUPTIONS = 5
-/** Transient errors: a node without a session is soon back or down, and a changed record is read again. */
+/**
+ * Errors that are retried and not recorded as failures: a node without a session is soon back or down, and a changed record is read again.
+ */
 const PASSING = new Set([
   'NODE_UNREACHABLE',
   'OUT_OF_SEQUENCE',
@@ -53,13 +58,13 @@ export class VolumeKeeper implements Controller {
   readonly #options: KeeperOptions
   readonly #leadsSinceMs: number
   readonly #scope = new Scope()
-  /** by the id of each volume of the job */
+  /** The running jobs by volume id. A job is listed under each volume of its group. */
   readonly #running = new Map<string, Running>()
-  /** volumes whose job waits for the end of another, the longest waiting first */
+  /** Ids of the volumes whose transfer waits for its turn (see TRANSFERS_AT_ONCE), in the order of their arrival. */
   readonly #queued = { copy: new Set<string>(), move: new Set<string>() }
-  /** volumes that a change of any node may concern */
+  /** Ids of the volumes that must be reconciled whenever any node changes. */
   readonly #watched = new Set<string>()
-  /** volumes that compete with others of their name */
+  /** Ids of the volumes that are related to another volume of the same name, so that it must be decided which is valid (lines.ts). */
   readonly #related = new Set<string>()
   readonly #interruptions = new Map<string, number>()
   #wake: (key: string) => void = () => {}
@@ -111,7 +116,7 @@ export class VolumeKeeper implements Controller {
       for (const { name, writes } of dataMounts(object)) {
         const namesakes = view.volumesNamed(name)
         if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))
-        // Another task may be misplaced now.
+        // A writer was scaled away or a reader has started, so another task may now have to move to its data (misplaced-tasks.ts).
         if (writes ? isScaledAway : hasSettled) yield* idsOf(namesakes)
       }
     }
@@ -219,7 +224,7 @@ function involvesOtherNodes(view: StoreView, group: VolumeGroup): boolean {
   return hasRelations || settingsOf(view, group).copies > 0
 }
 
-/** Whether a running job has lost its purpose or one of its nodes. */
+/** Whether a running job must be aborted, because one of its nodes is down, its move was abandoned, or a move supersedes its copy. */
 function isOvertaken(
   view: StoreView,
   [{ move, stamp, nodeId }]: VolumeGroup,

@@ -22,12 +22,15 @@ export function volumeReference(view: StoreView, { nodeId, spec }: Volume): stri
   return `${nodeReference(view, nodeId)}/${spec.Name}`
 }
 
-/** RFC 3339; empty if unknown. @param isMounted whether a task that has not ended mounts the volume */
+/**
+ * When a task last used the volume (RFC 3339); empty if unknown.
+ * @param isMounted whether a task that has not ended mounts the volume
+ */
 export function lastUsedAt(view: StoreView, volume: Volume, isMounted: boolean, nowMs: number): string {
   return isMounted ? view.get('node', volume.nodeId)?.downSince || formatTime(nowMs) : volume.usedAt
 }
 
-/** No finer than minutes, because a task's status is written again whenever its text changes. */
+/** A text such as "5 minutes ago". It is no finer than minutes, because a task's status is written again whenever its text changes. */
 export function ago(time: string, nowMs: number): string {
   const ageMs = nowMs - parseTime(time)
   return ageMs >= 60_000 ? `${humanDuration(ageMs).toLowerCase()} ago` : 'less than a minute ago'
@@ -43,7 +46,11 @@ export function toSecond(time: string): string {
   return `${time.slice(0, 19)}Z`
 }
 
-/** Empty if unknown. @param isUsed the text is for `volume use`, which chooses the data that is on the node now */
+/**
+ * A text with the time of the last known write to the volume; empty if that time is unknown.
+ * @param isUsed true if the text describes `volume use`. That command chooses the data that is on the node now, which may have replaced the
+ *   recorded data.
+ */
 export function writtenText(volume: Volume, isUsed = true): string {
   const writtenAt = (volume.isReplaced && isUsed ? volume.replacement : lineageOf(volume))?.writtenAt
   return writtenAt ? ` (last known write ${toSecond(writtenAt)})` : ''
@@ -54,7 +61,7 @@ export function lostSeconds({ takenAt, lostAt }: VolumeRecovery): number {
   return Math.max(0, Math.ceil((parseTime(lostAt) - parseTime(takenAt)) / 1000))
 }
 
-/** The age comes first, because `service ps` shows only 30 characters. */
+/** Tells users that a task runs on a recovered copy. The copy's age comes first, because `service ps` shows only 30 characters. */
 export function recoveryText(name: string, recovery: VolumeRecovery): string {
   const { fromHostname, takenAt } = recovery
   return `runs on a copy ${lostSeconds(recovery)}s old: the volume ${name} on node ${fromHostname} was lost, with all writes after ${toSecond(takenAt)}`

@@ -28,7 +28,10 @@ export function hasVolumeRecords(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'volumes')
 }
 
-/** Named volumes are tracked whatever the labels say, so that the label `stay` takes effect as soon as it is set. */
+/**
+ * The mounts for which the cluster keeps volume records: bind mounts only if they are labelled `stay`, and named volumes always, so that
+ * this label takes effect on them as soon as it is set.
+ */
 export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
   if (!slot.spec.ContainerSpec?.Mounts?.length || !hasVolumeRecords(view)) return []
   return dataMounts(slot).filter((mount) => !mount.isBind || stays(view, slot.serviceId, mount))
@@ -47,8 +50,9 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
 }
 
 /**
- * Only replicated services have slots that last. A global task already has its node, and a job's slots end with the job. The task of a
- * `pre_start` step has a slot above 0 only in the form that `inItsSlot` returns.
+ * Whether the task's slot outlasts the task, so that it can claim volumes. Only replicated services have such slots: a global task already
+ * has its node, and a job's slots end with the job. Pass the task of a `pre_start` step through `inItsSlot` first, which gives it the slot
+ * of the replica whose volumes it uses.
  */
 export function hasLastingSlot(view: StoreView, task: Task): boolean {
   if (task.standsFor) return task.slot > 0
@@ -85,12 +89,14 @@ export function isFilled(view: StoreView, serviceId: string, slot: number): bool
   return view.tasksOfSlot(serviceId, slot).some(isLive)
 }
 
-/** Whether the claim's slot is filled, possibly by a new service with the same name. */
+/**
+ * Whether the claim's slot has a live task. The service is found by name, so it may have been removed and created again since the claim.
+ */
 export function isInService(view: StoreView, { service, slot }: Pick<VolumeSlot, 'service' | 'slot'>): boolean {
   return isFilled(view, view.byName('service', service)?.id ?? '', slot)
 }
 
-/** Sorted by id. During a move, the group stays as it was at the start. */
+/** The volumes that are copied and moved together with `first`, sorted by id. During a move, the group stays as it was at the start. */
 export function groupOf(view: StoreView, first: Volume): VolumeGroup {
   const found = new Set([first])
   if (first.move) {
@@ -117,7 +123,7 @@ function partnersOf(view: StoreView, volume: Volume): readonly Volume[] {
   )
 }
 
-/** Whether only removed services have a claim on data that could move. */
+/** Whether the volume is of a kind that swarmd can move, and no existing service has a claim on it. */
 function isLeft(view: StoreView, { slots, storage }: Volume): boolean {
   return storage === 'plain' && !slots.some(({ service }) => view.byName('service', service))
 }
@@ -148,7 +154,7 @@ export function namesOf(group: VolumeGroup): readonly string[] {
   return group.map(({ spec }) => spec.Name)
 }
 
-/** If the volumes or their users disagree, the one that wants the most copies decides. */
+/** The copy settings for the volumes. If the labels of their mounts or services disagree, the settings with the most copies win. */
 export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySettings {
   const all = volumes.flatMap((volume) =>
     usersOf(view, volume).map(({ service, mount }) => mountSettings(view, service.id, mount, volume)),
@@ -161,7 +167,10 @@ export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
   return presence === 'missing' || isDown(view.get('node', nodeId))
 }
 
-/** For a volume that an older swarmd has reported or moved, derives the lineage as its node will. undefined if it has no stamp. */
+/**
+ * The volume's lineage; undefined if the volume has no stamp. If an older swarmd has reported or moved the volume, the record has no valid
+ * lineage, so this derives the one that the node will derive after its upgrade.
+ */
 export function lineageOf(volume: Volume): Lineage | undefined {
   const { lineage, stamp, spec } = volume
   if (stamp === '' || lineage?.stamp === stamp) return stamp === '' ? undefined : lineage
@@ -191,7 +200,10 @@ export function closedNodes(volume: Volume): readonly string[] {
   ]
 }
 
-/** The copies that have all volumes of the group from one moment, newest first by time, since a restore can reset generations. */
+/**
+ * The copies that contain all volumes of the group from one moment, the newest first. They are sorted by time and not by generation,
+ * because a restore can reset generations.
+ */
 export function wholeCopies(group: VolumeGroup): readonly VolumeCopy[] {
   const isWhole = ({ nodeId, generation }: VolumeCopy): boolean =>
     group.every(({ copies }) => copies.some((copy) => copy.nodeId === nodeId && copy.generation === generation))

@@ -118,7 +118,10 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
   ]
 }
 
-/** Reachable data of the volume's line: the newest kept volume, and what a failed move has left behind. */
+/**
+ * Other reachable data that a user could choose instead of the volume: the data that has replaced it on its node, related volumes such as
+ * the leftover of a failed move, and the newest data of its line that a node has set aside.
+ */
 function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   const line = lineageOf(volume)?.line
   const kept = view
@@ -130,7 +133,7 @@ function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   return [...(isInReach ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
 }
 
-/** Whether choosing the kept data would set the volume of another slot aside. */
+/** Whether the node that has set `kept` aside now has another replica's volume under the wanted name. Choosing `kept` would displace it. */
 function isBesideReplica(view: StoreView, kept: Volume, wanted: Volume): boolean {
   const there = isKept(kept) ? view.volumeAt(kept.nodeId, wanted.spec.Name) : undefined
   return there !== undefined && there !== wanted && there.slots.some((claim) => isInService(view, claim))
