@@ -55,7 +55,7 @@ export class ApplyQueue<Result> {
     this.#advance()
   }
 
-  /** Applies nothing before the next turn of the event loop. */
+  /** Pauses the queue until the next turn of the event loop. */
   awaitNextTurn(): void {
     if (this.#paused) return
     this.#paused = true

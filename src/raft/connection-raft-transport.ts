@@ -80,7 +80,7 @@ export class ConnectionRaftTransport implements RaftTransport {
    * and a lagging member could otherwise not answer a leader whose address has changed.
    */
   readonly #hints = new Map<RaftId, string>()
-  /** For each member, its previous address in the configuration. If a peer still announces that address, it is ignored. */
+  /** Each member's previous address in the configuration. If a peer still announces that outdated address, the announcement is ignored. */
   readonly #replaced = new Map<RaftId, string>()
   readonly #removed = new Set<RaftId>()
   #handlers: TransportHandlers | undefined
@@ -247,8 +247,8 @@ export class ConnectionRaftTransport implements RaftTransport {
     try {
       connection.send(this.#pong)
     } catch {
-      // The connection is closing, or its buffer is full because the peer does not read. The peer notices that no
-      // answer arrives.
+      // The connection is closing, or its buffer is full because the peer does not read. The error can be ignored, because the peer notices
+      // that no answer arrives.
     }
   }
 

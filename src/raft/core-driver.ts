@@ -119,7 +119,8 @@ export class CoreDriver {
     onReady(ready)
     if (snapshot) apply.pushSnapshot(snapshot, durable)
     if (ready.committed.length === 0) return
-    // Applying waits a turn, because the disk write and the sends start only after this code returns, and the next commit needs them.
+    // If there are new entries, apply the committed ones only in the next turn of the event loop. Applying them now would delay the disk
+    // write and the sends, which start after this code returns and which the next commit waits for.
     if (entries.length > 0) apply.awaitNextTurn()
     apply.pushEntries(ready.committed)
   }

@@ -93,7 +93,7 @@ export interface SoftState {
  * needs it. Otherwise the driver discards the received content.
  */
 export interface Ready {
-  /** from 1, without gaps */
+  /** the number of this batch; batches are numbered from 1, without gaps */
   readonly seq: number
   readonly mustPersist: boolean
   readonly hardState: HardState | undefined

@@ -43,7 +43,7 @@ export class RaftCore {
   #leadership: Leadership | undefined
   /** how many election timeouts this member skips before it campaigns; 0 if it is not reluctant */
   #campaignsToPass = 0
-  /** how many election timeouts it has skipped since it last knew a leader */
+  /** how many election timeouts this member has skipped since it last knew a leader */
   #campaignsPassed = 0
   /** This member has acknowledged the entries up to `index` to the leader of `term`. */
   #acknowledged = { term: 0, index: 0 }
@@ -257,7 +257,7 @@ export class RaftCore {
     this.#context.log.compact(snapshot, firstKept)
   }
 
-  /** The part of `status` that every proposal needs. */
+  /** Role, term and leader: a cheaper alternative to `status`, for code that runs with every proposal. */
   softState(): SoftState {
     return { role: this.#role, term: this.#context.ballot.term, leader: this.#leader }
   }
@@ -381,7 +381,8 @@ export class RaftCore {
     const { log, outbox } = this.#context
     if (commit > log.lastIndex) throw forgotten(commit)
     this.#acknowledged = { term, index: commit }
-    // A log that was reverted (e.g. by a VM snapshot) may differ from the leader's, unless its last entry is from this term.
+    // Take over the commit index only if the last entry is from this term. Otherwise the log may have been reverted (for example by a VM
+    // snapshot) and differ from the leader's.
     if (log.lastTerm === term) {
       log.commitTo(commit)
       this.#guard.end()

@@ -73,7 +73,7 @@ export class Election {
     const { id, ballot, log } = this.#context
     const own = { term: ballot.term, lastIndex: log.lastIndex, lastTerm: log.lastTerm }
     if (voter !== id) {
-      // A member that grants a pre-vote is not ahead of this member, so this member's own position is recorded for it.
+      // The voter would not grant the pre-vote if it were ahead. So tell the StartGuard that its term and log equal this member's.
       if (granted) this.#guard.heard(voter, own)
       this.record(voter, granted)
     }

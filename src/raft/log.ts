@@ -26,8 +26,8 @@ export class RaftLog {
     this.#snapshot = snapshot
     const first = entries[0]
     if (first !== undefined && first.index <= snapshot.index) {
-      // Entries before the snapshot are stored for slow followers. The first one is not sent any more: it only supplies
-      // its term, which the append of the second one contains.
+      // Entries before the snapshot are stored for slow followers. The first of them can no longer be sent, because an append must name the
+      // term of the preceding entry. It only supplies that term for the second one.
       this.#offset = first.index
       this.#offsetTerm = first.term
       this.#entries = entries.slice(1)

@@ -146,7 +146,7 @@ export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message
         session: fields.number(),
         requestIds: fields.numbers(),
         index: fields.number(),
-        // A newer version may send codes that this version does not know. They are handled like any refusal.
+        // A newer version may send a refusal code that this version does not know. It is not checked, and counts as an ordinary refusal.
         code: fields.text() as RefusalCode | '',
       }
     case 'read-index':

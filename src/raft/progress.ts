@@ -25,8 +25,8 @@ export class Progress {
   /** Set by every message of the follower and cleared by each check of the quorum. A new follower counts as active. */
   #recentlyActive = true
   /**
-   * Whether the follower was active before the last quorum check. This still counts, because right after a check no
-   * follower can have answered again.
+   * The value of `#recentlyActive` before the last quorum check cleared it. The follower still counts as active by this value, because it
+   * cannot have answered again right after a check.
    */
   #activeBefore = false
 

@@ -33,10 +33,13 @@ export interface RaftConfig {
    * without a leader.
    */
   readonly tickMs: number
-  /** a snapshot is taken after this many entries or after `snapshotLogBytes` (more for a large state), whichever comes first */
+  /** A snapshot is taken after this many entries, or earlier if the log has grown by `snapshotLogBytes` (more for a large state). */
   readonly snapshotInterval: number
   readonly snapshotLogBytes: number
-  /** The log is held in memory, so above this size it may grow only to the size of the last snapshot. */
+  /**
+   * For a large state, the log may grow to a multiple of the last snapshot's size before the next snapshot. Because the log is held in
+   * memory, that allowance is capped at this many bytes or at the snapshot's size, whichever is larger.
+   */
   readonly largeLogBytes: number
   /**
    * how many entries before a snapshot stay in the log for slow followers; fewer if they are larger than `keepBytes`

@@ -34,7 +34,10 @@ import type { ConfChange, ConfState, Entry, Member, RaftId, StoredState } from '
 
 /** `beginAnew` applies this many entries, which takes some milliseconds, and then lets other work run. */
 const ENTRIES_PER_SLICE = 50
-/** The StartGuard's wait, in election timeouts. A member without a leader sends a pre-vote within two timeouts. */
+/**
+ * How many election timeouts a member waits after its start to hear from the other voters (start-guard.ts). Three are enough, because a
+ * member without a leader sends a pre-vote within two.
+ */
 const START_WAIT = 3
 
 /**
@@ -542,8 +545,8 @@ export class RaftNode<Result> {
     this.#core = undefined
     this.#driver?.stop()
     this.#apply?.stop()
-    // Records the loss on disk: only the current leader can detect it, so after a restart without that leader this member would vote again.
-    // If the record cannot be written, the loss is still the error to report.
+    // Record lost state on disk. Only the current leader can detect the loss, so without the record this member could vote again after a
+    // restart. If the write fails, the original error is still the one to report.
     if (errorCode(error) === 'RAFT_STATE_LOST')
       this.#options.storage.markLost(this.id, errorMessage(error)).catch(() => {})
     this.#scope.spawn('raft', () => Promise.reject(error))

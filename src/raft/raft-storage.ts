@@ -35,7 +35,7 @@ export interface StorageBatch {
   /** a received snapshot, which replaces the whole log */
   readonly snapshot?: SavedSnapshot | undefined
   readonly hardState?: HardState | undefined
-  /** entries, which replace all stored ones from the first index on */
+  /** entries to write; they replace all stored entries from `entries[0].index` on */
   readonly entries?: readonly Entry[] | undefined
 }
 
@@ -160,7 +160,7 @@ export class RaftStorage {
     return this.#flushed()
   }
 
-  /** The reason that `markLost` has recorded for this member. */
+  /** The reason that `markLost` has recorded for the member `id`; undefined if no loss is recorded. */
   lossOf(id: RaftId): string | undefined {
     const record = this.#records.get(LOST_KEY)
     const lost = record && decodeLost(this.#codec.open(LOST_KEY, record))
@@ -350,7 +350,7 @@ export class RaftStorage {
   }
 
   async #flush(): Promise<void> {
-    // Lets `write` add the hard state and the entries first, so that they are written in one batch with the snapshot.
+    // Wait a microtask, so that a running `write` can add its hard state and entries to the same batch as its snapshot.
     await Promise.resolve()
     while (this.#waiting.length > 0) {
       const waiting = this.#waiting

@@ -10,7 +10,10 @@ import type { RaftStorage, SavedSnapshot } from './raft-storage.ts'
 import type { RaftTransport, SnapshotMessage } from './transport.ts'
 import type { Entry, RaftId, SnapshotMeta } from './types.ts'
 
-/** The log may grow to this multiple of the snapshot's size. With a fixed limit, a growing state would cost quadratic time. */
+/**
+ * The log may grow to this multiple of the last snapshot's size before the next snapshot is taken. With a fixed limit instead, the total
+ * time spent on snapshots would grow quadratically with the state.
+ */
 const LOG_PER_SNAPSHOT = 3
 
 export interface SnapshotKeeperOptions {

@@ -8,7 +8,7 @@
 import type { CoreContext } from './context.ts'
 import type { RaftId } from './types.ts'
 
-/** A term, and the last entry of a member's log. */
+/** How far a member has got: its term, and the index and term of its last log entry. */
 export interface Standing {
   readonly term: number
   readonly lastIndex: number
@@ -17,7 +17,7 @@ export interface Standing {
 
 export class StartGuard {
   readonly #context: CoreContext
-  /** the first standing that each member reported; any later term began after this member's start */
+  /** The first report of each member. Later ones do not matter: a later term began after this member's start, so it was not forgotten. */
   readonly #heard = new Map<RaftId, Standing>()
   #elapsed = 0
 
@@ -38,7 +38,10 @@ export class StartGuard {
     if (this.#isActive && !this.#heard.has(member)) this.#heard.set(member, standing)
   }
 
-  /** @param candidate the candidate's last entry, and the term that it wants to lead */
+  /**
+   * Whether this member may vote for the candidate.
+   * @param candidate the candidate's last entry, and the term that it wants to lead
+   */
   allows(candidate: Standing): boolean {
     if (!this.#isActive) return true
     const { id, limits, membership } = this.#context
@@ -47,7 +50,10 @@ export class StartGuard {
     return [...this.#heard.values()].every((other) => candidate.term > other.term && !endsBefore(candidate, other))
   }
 
-  /** The guard lasts twice the wait, so that the most up-to-date member has time to win. It then ends, as that member may be gone. */
+  /**
+   * The guard stays active for twice `startWaitTicks`, which gives the most up-to-date member time to win an election. It must end
+   * eventually, because that member may have stopped.
+   */
   get #isActive(): boolean {
     return this.#elapsed < 2 * this.#context.limits.startWaitTicks
   }

@@ -18,7 +18,7 @@ const LOST_FORMAT = 1
 export const FORMAT_KEY = 'format'
 export const STATE_KEY = 'state'
 export const SNAPSHOT_KEY = 'snapshot'
-/** Versions that do not know this record ignore it. */
+/** The key of the LostRecord, which marks a member that has lost state. Older versions of swarmd ignore this key. */
 export const LOST_KEY = 'lost'
 export const ENTRY_RANGE = ['entry/', 'entry0'] as const
 export const CHUNK_RANGE = ['chunk/', 'chunk0'] as const

@@ -1,5 +1,5 @@
-// Turns time into the core's ticks. A leader that has been idle for a while "rests": it gets half an election timeout of ticks at once, and
-// so wakes up and sends heartbeats less often. Any work ends the rest, because a busy process may stall.
+// Turns time into the core's ticks. A leader that has been idle for a while "rests": it gets the ticks of half an election timeout at once,
+// so it wakes up and sends heartbeats less often. Any work ends the rest, because a busy process may stall and be late with a heartbeat.
 
 import { type Clock, type Timer, untilMultipleMs } from '../lib/time/clock.ts'
 
@@ -28,7 +28,7 @@ export class Ticker {
     const restTicks = Math.floor(electionTicks / 2)
     const restMs = untilMultipleMs(clock.nowMs(), restTicks * tickMs)
     const mayRest = isLeader() && this.#ticksWithoutWork >= REST_AFTER_ELECTION_TIMEOUTS * electionTicks
-    // Rests only for nearly the full period. A shorter rest would make the core's ticks run ahead of real time.
+    // Rest only if the timer will run for nearly `restTicks` ticks. After a shorter time, the core's ticks would run ahead of real time.
     this.#isResting = mayRest && restMs > (restTicks - 1) * tickMs
     const count = this.#isResting ? restTicks : 1
     this.#timer = clock.setTimer(this.#isResting ? restMs : tickMs, () => {
@@ -38,7 +38,7 @@ export class Ticker {
     })
   }
 
-  /** Call this for each entry, read and transfer, and when the role changes. */
+  /** Ends the leader's rest. Call this for each entry, read and leadership transfer, and when the role changes. */
   works(): void {
     this.#ticksWithoutWork = 0
     if (!this.#isResting) return
