@@ -12,7 +12,7 @@ import { OWN_FEATURE_LEVEL } from './store/own-level.ts'
 /** `add` joins the consensus, `refresh` reports the address and feature level, `leave` leaves the cluster. */
 export type MemberCall = 'add' | 'refresh' | 'leave'
 
-/** Without the node id, which the receiver takes from the caller's certificate. */
+/** The body of a `MemberCall`. It has no node id, because the receiver takes that from the caller's certificate. */
 export type MemberCallRequest = Omit<MemberRequest, 'nodeId'>
 
 export interface ConsensusMemberOptions {
@@ -40,9 +40,8 @@ export interface ConsensusMemberOptions {
 }
 
 /**
- * Refusals after which this manager tries again. Most are temporary, or come from a manager that has itself just been
- * demoted. If this node is being demoted or removed, its worker session tells it so, and the node then stops this
- * manager in order.
+ * Refusals after which this manager tries again. Most are temporary, or come from a manager that has itself just been demoted. Retrying is
+ * harmless even if this node really was demoted or removed: the node learns that through its worker session, and then stops this manager.
  */
 const RETRIED_REFUSALS: ReadonlySet<string> = new Set([
   'NODE_FORBIDDEN',

@@ -27,9 +27,9 @@ import { ScheduleController } from './schedules/schedule-controller.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
-  /** default: a new allocator */
+  /** the allocator to run; by default a new one is created */
   readonly allocator?: Allocator
-  /** undefined if there are no nodes to send volume commands to */
+  /** the controller that copies and moves volumes; undefined if there are no nodes to send its commands to */
   readonly volumeKeeper?: Controller
   /** While this returns true, the loops use only about 5% of the event loop's time. */
   readonly mustYield?: () => boolean

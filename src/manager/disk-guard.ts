@@ -23,7 +23,7 @@ export type ManagerDisk =
       readonly freeBytes: number
       /** free space at which the disk is no longer low */
       readonly wantedBytes: number
-      /** Even the leader's own writes fail, so this manager cannot lead. */
+      /** The disk is so full that even Raft's writes have recently had to wait for space, so this manager cannot lead. */
       readonly isStalled: boolean
     }
 

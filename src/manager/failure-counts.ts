@@ -7,7 +7,7 @@ import { parseTime } from '../lib/time/clock.ts'
 import type { StoreEvent } from './store/types.ts'
 
 export interface Failures {
-  /** tasks that have failed or were rejected, except because of their node */
+  /** tasks that have failed or were rejected; tasks that ended through a fault of their node are not counted */
   readonly failed: number
   /** tasks that the restart policy has created */
   readonly restarts: number

@@ -86,7 +86,7 @@ export class Leadership {
     this.#transitions = this.#transitions.then(() => {
       if (this.#term !== term || signal.aborted || this.#scope) return
       const scope = new Scope(signal)
-      setMaxListeners(0, scope.signal) // more loops listen to the signal than Node.js allows without a warning
+      setMaxListeners(0, scope.signal) // turns off Node.js's warning about too many listeners: every loop listens to this signal
       this.#scope = scope
       this.#options.log.info({ term }, 'leading the cluster')
       this.#spawnLoops(scope)

@@ -85,7 +85,7 @@ export interface ManagerOptions {
   readonly send?: Sender
   /** used while this manager leads; undefined: nodes get no images from other nodes */
   readonly copyImage?: ImageCopier
-  /** overrides SMALL_UP_TO, so that a simulated cluster can be large with a few nodes */
+  /** the number of nodes up to which a cluster counts as small (default: SMALL_UP_TO); the simulator lowers it */
   readonly smallUpTo?: number
   readonly clock: Clock
   readonly random: Random
@@ -118,7 +118,7 @@ export interface ManagerMetrics {
     /** the loop's work items (keys) that cannot make progress, each with the reason */
     readonly problems: ReadonlyMap<string, Problem>
   }[]
-  /** how many addresses of each subnet are in use; empty on other managers */
+  /** how many addresses of each subnet are in use; empty unless this manager leads */
   readonly addresses: readonly (AddressUse & { readonly networkId: string })[]
 }
 
@@ -257,7 +257,7 @@ export class Manager {
     }
   }
 
-  /** undefined on a follower */
+  /** The leader's components for volumes; undefined on a follower. */
   get leadingVolumes(): VolumeLoops | undefined {
     return this.#leadership.volumes
   }
@@ -426,7 +426,10 @@ export class Manager {
     }
   }
 
-  /** Accepts a worker's `/session` connection. @param first as for `Dispatcher.accept` */
+  /**
+   * Accepts a worker's `/session` connection, or redirects the worker to the leader.
+   * @param first the connection's first message, if the caller has already read it
+   */
   acceptSession(connection: Connection, first?: Uint8Array): void {
     if (this.isLeader) this.dispatcher.accept(connection, first)
     else redirect(connection, this.leader(), this.store)
@@ -551,8 +554,8 @@ export class Manager {
   #followRaftSettings(): void {
     const cluster = this.store.cluster()
     const { SnapshotInterval, LogEntriesForSlowFollowers, KeepOldSnapshots = 0 } = cluster?.spec.Raft ?? {}
-    // Without a stored cluster, the setting is not known yet. On a nearly full disk, no old snapshots are kept,
-    // whatever the setting says.
+    // Until the store has the cluster object, `KeepOldSnapshots` is unknown and is left as it is. On a nearly full disk, no old snapshots
+    // are kept, whatever the setting says.
     if (cluster) this.raft.keepSnapshots(this.#disk.disk.kind === 'low' ? 0 : KeepOldSnapshots)
     const { raftConfig } = this.#options
     this.raft.setSnapshotPolicy({

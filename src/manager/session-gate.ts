@@ -14,9 +14,12 @@ export type Standing = 'leads' | 'busy' | 'follows' | 'undecided'
 const ELECTION_MS = 1_000
 const LOOK_MS = 5
 const WORKERS_PER_TURN = { least: 8, most: 64 } as const
-/** Admitting a worker costs the leader about 3 ms. One worker per 6 ms of the last turn gives workers half of the leader's time. */
+/**
+ * One worker is admitted for each 6 ms that the last turn of the event loop took. An admission costs the leader about 3 ms, so admissions
+ * get half of the leader's time.
+ */
 const TURN_MS_PER_WORKER = 6
-/** A call on a standby connection needs no handshake, so this many calls count as one admitted worker. */
+/** Asking a worker over its standby connection to open a session needs no handshake. So this many such calls count as one admission. */
 const CALLS_PER_WORKER = 8
 
 type Decided = (isAdmitted: boolean) => void

@@ -10,7 +10,7 @@ import type { StoreView } from './store/types.ts'
 
 export interface StandbysOptions {
   readonly view: Pick<StoreView, 'tasksOfNode'>
-  /** Limits the rate of calls, together with that of workers that open a new connection. */
+  /** Limits the rate of calls. The same gate admits the workers that open a new connection. */
   readonly gate: Gate
   /** Takes over the connection, whose first message has arrived. */
   readonly acceptSession: (connection: Connection, first: Uint8Array) => void
@@ -46,7 +46,7 @@ export class Standbys {
     if (isLeader) this.#call(connection)
   }
 
-  /** Call this when this manager becomes the leader. Nodes with fenced tasks, which stop without a leader, are called first. */
+  /** Call this when this manager becomes the leader. Nodes with tasks that stop when they lose contact with the leader are called first. */
   callAll(): void {
     const { view } = this.#options
     const others: Connection[] = []

@@ -64,7 +64,7 @@ class Segment {
     return this.#usable
   }
 
-  /** -1 if the address is outside the segment */
+  /** The address's offset in the segment; -1 if the address is outside the segment. */
   #at(value: bigint): number {
     const at = value - this.#first
     return at >= 0n && at < BigInt(this.#size) ? Number(at) : -1
@@ -82,8 +82,8 @@ class Segment {
   }
 
   /**
-   * False if the address is reserved or in use. Always true outside the segment: only the store knows who has such an
-   * address, and refuses to give it to a second holder.
+   * Takes exactly this address, and returns false if it is reserved or in use. Returns true for every address outside the segment, because
+   * the pool does not track those. The store still refuses to give such an address to a second holder.
    */
   takeThis(value: bigint, holder: string): boolean {
     const at = this.#at(value)
@@ -100,8 +100,8 @@ class Segment {
   }
 
   /**
-   * Lets the search continue after this address, unless `follow` was already called for a newer holder.
-   * @param createdAt when the holder of the address was created
+   * Moves the start of the next search behind this address, unless `follow` was already called with a later `createdAt`.
+   * @param createdAt when the task or service that got the address was created
    */
   follow(value: bigint, createdAt: string): void {
     const at = this.#at(value)
@@ -143,10 +143,10 @@ export class AddressPool {
   }
 
   /**
-   * Takes one address of each address family of the network and returns them as CIDR texts. undefined if one is not
-   * available; then none is taken.
-   * @param requested addresses to take, at most one of each family; of other families, any free address is taken
-   * @param kept addresses that the holder already has, as CIDR texts: it gets no new address of the same family
+   * Takes one address of each address family of the network and returns them as CIDR texts. If one of them is not available, takes none and
+   * returns undefined.
+   * @param requested specific addresses to take, at most one per family; for a family without one, any free address is taken
+   * @param kept addresses that the holder already has, as CIDR texts; the holder gets no new address of their families
    */
   take(
     holder: string,
@@ -179,9 +179,9 @@ export class AddressPool {
   }
 
   /**
-   * Call this for every address while the address book is built. The search then continues after the address of the
-   * newest holder, which is the one that the previous leader has allocated last.
-   * @param holder undefined if it has given the address back
+   * Call this for every address in the store when a new leader rebuilds the pool. The search for free addresses then continues after the
+   * address of the newest task or service, which is where the previous leader stopped.
+   * @param holder id of the task or service; undefined for an ended task, whose address is free again
    */
   load(address: string, holder: string | undefined, createdAt: string): void {
     const found = this.#find(address)

@@ -7,12 +7,12 @@ import type { Service } from '../../api/objects.ts'
 export const ALLOCATOR = 'allocator'
 export const PENDING_MESSAGE = 'pending task scheduling'
 
-/** False if the allocator has nothing to allocate or release for the service. */
+/** Whether the allocator has anything to allocate or release for the service. */
 export function awaitsAllocator({ spec, endpoint, problem, httpRole }: Service): boolean {
   const networks = [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
   if (httpRole || networks.length > 0 || (spec.EndpointSpec?.Ports ?? []).length > 0) return true
-  // The allocator must still release ports and addresses of the previous spec, and remove a problem that it has shown
-  // on the service.
+  // The spec needs nothing now, but the allocator may still have to release the ports and addresses of the previous spec, or to clear a
+  // problem that it has reported on the service.
   const has = endpoint && (endpoint.ports.length > 0 || endpoint.virtualIps.length > 0)
   return has || problem?.source === ALLOCATOR
 }

@@ -16,7 +16,7 @@ export interface IngressNetworkOptions {
   readonly cluster: Cluster
   readonly id: string
   readonly wallMs: number
-  /** routes of the first node's host */
+  /** the IP routes of the machine that runs `swarm init` */
   readonly routes?: readonly string[]
 }
 

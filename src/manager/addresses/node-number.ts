@@ -6,7 +6,7 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import { addressCount, parseCidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** No ingress network has a block for a higher number, so nodes get higher numbers only when all lower ones are taken. */
+/** No ingress network has an address block for a node number above this. Nodes get higher numbers only when all others are taken. */
 export const MAX_INGRESS_NODE_NUMBER = 4094
 /** The data plane stores the node number in 13 bits of a conntrack zone. */
 const MAX_NODE_NUMBER = 8190

@@ -29,7 +29,7 @@ interface SubnetSetting {
   readonly others: readonly string[]
   readonly excludesNetworks: boolean
   readonly collides: (subnet: string, other: Cidr) => boolean
-  /** Whether the range is used between nodes, so that a node that keeps the default loses its connections to the others. */
+  /** Whether the range is used between nodes. If so, an older node that cannot change the range would lose its connections. */
   readonly leavesNode: boolean
 }
 
@@ -37,7 +37,7 @@ const SUBNET_SETTINGS: readonly SubnetSetting[] = [
   {
     field: 'subnet',
     label: NODE_SUBNET_LABEL,
-    // The last subnet is also outside the Docker Engine's default address pools.
+    // The last of these alternatives also avoids the Docker Engine's default address pools.
     others: ['10.238.0.0/15', '172.16.224.0/19'],
     excludesNetworks: true,
     collides: overlapsWith,
@@ -46,7 +46,7 @@ const SUBNET_SETTINGS: readonly SubnetSetting[] = [
   ...RESERVED_RANGES.map((range) => ({
     ...range,
     collides: (subnet: string, other: Cidr) => collides(range, subnet, other),
-    // The other ranges are only used inside a node.
+    // Of the reserved ranges, only the IPv6 prefix is used between nodes. The others are used only inside a node.
     leavesNode: range.field === 'ipv6Prefix',
   })),
 ]

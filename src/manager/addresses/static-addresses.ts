@@ -93,7 +93,7 @@ export function addressHolder(
   return undefined
 }
 
-/** Which other service asks for one of these addresses too, as text for users; undefined if none does. */
+/** An error text if a service other than `serviceId` also asks for one of these addresses; otherwise undefined. */
 export function rival(
   view: View,
   network: Network,

@@ -49,9 +49,8 @@ type Taken = ReadonlyCidrTree<unknown>
 const NONE: Taken = new CidrTree()
 
 /**
- * Allocates a VXLAN id and the requested subnets with their gateways. If the user has not requested a subnet, one is
- * chosen automatically.
- * @param id of the network, which has no subnets in the view
+ * Allocates a VXLAN id and the requested subnets with their gateways. If the user has not requested a subnet, one is chosen automatically.
+ * @param id the id of the network; the view must not contain subnets for it yet
  */
 export function allocateNetwork(
   view: StoreView,
@@ -77,8 +76,8 @@ export function allocateNetwork(
   }
   const subnets = given.map(({ config, cidr }) => subnetOf(config, cidr))
   if (spec.EnableIPv4 !== false && !given.some(({ cidr }) => cidr.family === 4)) {
-    // If routes cover all pools (for example 10.0.0.0/8 behind a VPN), the network gets a subnet that overlaps with a route: that is better
-    // than no subnet. As a last resort, try a subnet of an unanswered proposal, which may still fail.
+    // Prefer a subnet that overlaps with no host route. If routes cover all pools (for example 10.0.0.0/8 behind a VPN), accept an overlap.
+    // As a last resort, take a subnet that an unanswered proposal has chosen, because that proposal may still fail.
     const cidr = spec.Ingress
       ? ingressSubnet(view, avoid)
       : (nextSubnet(view, [avoid, proposed]) ?? nextSubnet(view, [proposed]) ?? nextSubnet(view, []))
@@ -129,8 +128,8 @@ function overlappedRange(view: Pick<StoreView, 'cluster'>, cidr: Cidr): string |
 }
 
 /**
- * The subnet in the cluster's settings. Without one, the first default subnet that overlaps with no network and no
- * route, or else the first that overlaps with no network.
+ * Chooses the ingress network's subnet: the one in the cluster's settings, if there is one. Otherwise the first default subnet that
+ * overlaps with no network, preferably one that also overlaps with no host route.
  */
 function ingressSubnet(view: StoreView, avoid: Taken): Cidr | undefined {
   const told = ingressSubnetOf(view.cluster()?.spec)

@@ -81,11 +81,11 @@ export class AddressBook {
   }
 
   /**
-   * Takes one address of each address family of the network and returns them as CIDR texts; undefined if one is not
-   * available. The addresses stay reserved for `holder` until `settle`.
+   * Takes one address of each address family of the network and returns them as CIDR texts; undefined if one is not available. The
+   * addresses stay reserved for `holder` until `settle` is called with `key`.
    * @param key the allocator's work item (a service or an attachment) whose proposals will contain the addresses
    * @param requested addresses to take, instead of any free ones
-   * @param kept addresses that the holder already has: it gets no new address of the same family
+   * @param kept addresses that the holder already has; the holder gets no new address of their families
    */
   take(
     view: StoreView,

@@ -43,7 +43,7 @@ const STARVED_RETRY_MS = 5_000
  * of a service is its id; the key of a plain container is this prefix with the id of its task.
  */
 const ATTACHMENT = 'attachment/'
-/** This prefix and a service's id form the key that reserves the addresses in the orchestrator's proposals. */
+/** Addresses for tasks that the orchestrator is about to create are reserved under this prefix plus the service's id. */
 const CREATION = 'creation/'
 
 type Attached = { readonly attachments: readonly Attachment[] } | { readonly problem: Problem; readonly region: Region }
@@ -117,8 +117,9 @@ export class Allocator implements Controller {
   }
 
   /**
-   * Returns a function that changes the creation of a NEW task into that of a PENDING task with addresses, which saves two writes. Other
-   * changes, and tasks that must wait, pass through unchanged. Call `created` when the proposal is answered.
+   * Returns a function that rewrites the orchestrator's changes: a task that would be created as NEW is created as PENDING, with its
+   * addresses. That saves two writes. Other changes, and tasks that must wait for addresses, pass through unchanged. Call `created` when
+   * the proposal is answered.
    */
   withAddresses(view: StoreView, service: Service): (change: Change) => Change {
     let isReady: boolean | undefined
@@ -141,7 +142,7 @@ export class Allocator implements Controller {
     this.#addresses.settle(`${CREATION}${serviceId}`, view)
   }
 
-  /** for metrics */
+  /** How many addresses of each subnet are in use, for the metrics. */
   addressUse(): ReturnType<AddressBook['use']> {
     return this.#addresses.use()
   }
@@ -382,9 +383,9 @@ function completed(task: Task, attachments: readonly Attachment[], nowMs: number
 }
 
 /**
- * Shows the error on the task, which keeps waiting.
- * @param isOfNode only the task's node is out of addresses. An assigned task is then rejected before it is sent to the node, so that the
- * orchestrator replaces it.
+ * Returns the change that shows the error in the task's status. The task normally keeps waiting.
+ * @param isOfNode true if only the address block of the task's node is full. A task that is already assigned is then rejected, so that the
+ *   orchestrator replaces it.
  */
 function refusal(task: Task, error: string, nowMs: number, isOfNode = false): readonly Change[] {
   const { state, message } =

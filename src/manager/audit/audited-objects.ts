@@ -9,7 +9,10 @@ import { changedFields, newValues } from './changed-fields.ts'
 
 const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'user'] as const
 
-/** Tasks come last: an overlong record is cut at the end, and task changes are only consequences of the other changes. */
+/**
+ * The objects that a transaction changes, for its audit record. Tasks are sorted last, because a record that is too long is cut at the end,
+ * and task changes matter least: they only follow from the other changes.
+ */
 export function changedObjects(view: StoreView, transaction: Transaction): readonly AuditedObject[] {
   const objects: AuditedObject[] = []
   for (const change of transaction) {
@@ -40,7 +43,10 @@ export function changedObjects(view: StoreView, transaction: Transaction): reado
   return objects.sort((a, b) => Number(a.Kind === 'task') - Number(b.Kind === 'task'))
 }
 
-/** Whether the change is only a side effect of storing a release: a revision, a release for outside changes, or a release update. */
+/**
+ * Whether the change only maintains a stack's history: it writes a revision, updates a release, or creates a release that no user has
+ * requested.
+ */
 export function isBookkeeping(change: Change): boolean {
   if (change.kind !== 'create' && change.kind !== 'update') return false
   const { object } = change
@@ -66,7 +72,7 @@ function releaseObjects(view: StoreView, release: Release, transaction: Transact
   return [{ ...auditedObject(view, release, 'create'), Values }, ...planned]
 }
 
-/** Adds what the store knows about an object that a client has named: its id, name and stack, and for a container its task. */
+/** Completes an object that a client's request names with its id, name and stack from the store. For a container, adds its task. */
 export function identified(view: StoreView, named: AuditedObject): readonly AuditedObject[] {
   const { Kind, Change } = named
   const reference = named.ID ?? named.Name

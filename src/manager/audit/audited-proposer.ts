@@ -15,7 +15,7 @@ export interface AuditedRequest {
   readonly id: string
   readonly caller: Caller
   readonly action: Action
-  /** see `AuditRecord.Request` */
+  /** the request's method and path, with only those parameters that cannot hold a secret */
   readonly request: string
 }
 
@@ -24,7 +24,7 @@ export interface AuditedProposerOptions {
   /** the whole store, whatever the caller may see */
   readonly view: StoreView
   readonly clock: Pick<Clock, 'wallMs'>
-  /** Called after each applied transaction. `isStored` is false while a manager is too old to read records. */
+  /** Called after each applied transaction. `isStored` is false if the record was not stored, because some manager is too old for it. */
   readonly applied?: (record: IdentifiedRecord, isStored: boolean) => void
 }
 

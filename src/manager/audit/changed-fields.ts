@@ -55,7 +55,7 @@ function variables(list: unknown): ReadonlyMap<string, string> {
   return byName
 }
 
-// An audit record may contain only the values listed here, because any other field may hold a secret.
+// Values for an audit record, by name. Only the fields that `listed` selects are recorded, because any other may hold a secret.
 
 type Values = Readonly<Record<string, string>>
 

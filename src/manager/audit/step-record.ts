@@ -8,7 +8,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { changedObjects } from './audited-objects.ts'
 import { creationOf, doneRecord } from './audited-proposer.ts'
 
-/** Adds the record to the transaction of a step. */
+/** Appends an audit record to the transaction with which a release changes one service. */
 export function withStepRecord(
   view: StoreView,
   { stack, number, cause, asker }: Release,

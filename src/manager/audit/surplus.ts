@@ -4,7 +4,7 @@
 import type { Audit } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
-/** A longer record counts as several, so that one limit bounds both the number of records and their bytes. */
+/** A record's weight is its size in units of this many bytes, rounded up. So one limit bounds both the log's length and its size. */
 const USUAL_BYTES = 512
 
 function weightOf({ json }: Audit): number {
@@ -71,7 +71,7 @@ function shareOf({ user, topic }: Audit): string {
   return `${topic} ${user.startsWith('service:') ? 'service:' : user}`
 }
 
-/** The highest weight to which the shares can be cut, so that together they weigh at most `limit`. */
+/** The highest cap on the weight of each share at which all shares together weigh at most `limit`. */
 function fairWeight(weights: readonly number[], limit: number): number {
   let left = limit
   for (const [at, weight] of weights.toSorted((a, b) => a - b).entries()) {

@@ -3,7 +3,7 @@
 
 export class AbsentNodes {
   readonly #readIndex: () => Promise<unknown>
-  /** false while the read is under way */
+  /** by node id: false while the linearizable read for that node is under way, true after it */
   readonly #isConfirmed = new Map<string, boolean>()
 
   constructor(readIndex: () => Promise<unknown>) {

@@ -8,11 +8,10 @@ import type { StoreView } from '../store/types.ts'
 export type Access = 'node' | 'manager' | 'raft'
 
 /**
- * The reason for a refusal; undefined if the node has access.
- * @param current whether the store is up to date: this manager leads, or has applied all that its leader has committed.
- *   An outdated store may not know a new manager, which may even be the leader that sends the missing entries. So while
- *   the store is outdated, the certificate alone is enough for `raft`. The caller checks again once the store is up to
- *   date.
+ * Returns the reason to refuse the node; undefined if the node has access.
+ * @param current whether the store is up to date: this manager leads, or has applied all that its leader has committed. An outdated store
+ *   may not know a new manager, which may even be the leader that sends the missing entries. So while the store is outdated, a manager's
+ *   certificate alone is enough for `raft`. The caller checks again once the store is up to date.
  */
 export function authorizeNode(
   view: StoreView,

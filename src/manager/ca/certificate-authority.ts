@@ -32,8 +32,8 @@ export interface IssueClient {
 }
 
 /**
- * Maximum number of attempts to store a joining node. An attempt fails if, in the meantime, another node has got its
- * number or the node itself has been created.
+ * Maximum number of attempts to store a joining node. An attempt fails if, in the meantime, another node has taken the chosen node number
+ * or the joining node's record has already been created.
  */
 const MAX_ATTEMPTS = 5
 

@@ -21,7 +21,8 @@ const CROSS_SIGN_PROFILE = 'CA'
 const BASIC_CONSTRAINTS = { id: '2.5.29.19', critical: true, value: '30030101ff' }
 
 /**
- * URLs of the external CAs for the root `certPem`. A CA that is configured without a root belongs to the current root.
+ * URLs of the external CAs that sign with the root certificate `certPem`. A CA whose settings name no `CACert` is assumed to sign with the
+ * cluster's current root, `currentPem`.
  */
 export function externalUrls(spec: SwarmSpec, certPem: string, currentPem: string): readonly string[] {
   const wanted = normalizedPem(certPem)

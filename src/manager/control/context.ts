@@ -17,7 +17,7 @@ export interface ControlContext {
    * id for the object that this request creates: the same in every attempt, so that repeated requests create one object
    */
   readonly objectId: string
-  /** shared by all attempts of a removal; undefined if there is only one attempt */
+  /** state that all attempts of one remove request share; undefined if the request is attempted only once */
   readonly removal?: Removal
   /** the caller's rights, which the proposer enforces; undefined means admin rights */
   readonly rights?: Rights
@@ -32,9 +32,9 @@ export interface Removal {
 }
 
 /**
- * Removes the object that `input` names. If the outcome is unknown, `context.removal` keeps the object's id, so that a
- * repeated request never removes a newer object of the same name.
- * @param build throws if the object cannot be removed
+ * Removes the object that `input` names. If it is unknown whether the proposal was applied, `context.removal` keeps the object's id, so
+ * that a repeated request never removes a newer object of the same name.
+ * @param build returns the transaction that removes the object, or throws if the object cannot be removed
  */
 export async function proposeRemoval<K extends Findable>(
   context: ControlContext,

@@ -137,7 +137,7 @@ function portText({ PublishedPort, TargetPort = 0, Protocol }: PortConfig): stri
 }
 
 function overviewTasks(view: StoreView, service: Service): readonly OverviewTask[] {
-  // Compare the stored specs, because redacted specs would hide a changed variable.
+  // Compare the stored specs: a restricted caller's view hides environment values, so a change of one would go unnoticed.
   const outdated = new DirtyTasks(storedObject(view, service))
   const isOutdated = (task: Task): boolean =>
     outdated.has(storedObject(view, task), wholeView(view).get('node', task.nodeId))

@@ -1,4 +1,5 @@
-// A restored or forced cluster may not know about the latest runs of jobs. So it starts no task that may have run already.
+// After a restore or `--force-new-cluster`, the store may not know about the latest runs of scheduled jobs. So these jobs are made idle,
+// and start no task for a run that may already have happened.
 
 import type { Change, StoreView } from '../store/types.ts'
 import { withoutWaiting, withState } from './settle-due-times.ts'

@@ -14,7 +14,7 @@ export interface Timing {
 /** How far ahead to search. The rarest date, a fifth Monday in February, recurs within 40 years. */
 const HORIZON_MS = 41 * 366 * 86_400_000
 const LONGEST_CHANGE_MS = 3 * 3_600_000
-/** 2026-01-01, so that a check gives the same answer on every day */
+/** Schedules are validated from this fixed date (2026-01-01), so that the result does not depend on the current day. */
 const CHECKED_FROM_MS = 1_767_225_600_000
 /** indexes of the fields for day of month and day of week */
 const DAY_FIELDS: readonly number[] = [3, 5]
@@ -92,7 +92,10 @@ function isRepeated(zone: string, atMs: number): boolean {
   return setBackMs > 0 && offsetMs(zone, atMs - setBackMs) === earlierMs
 }
 
-/** Simplifies a star with step 1 to `*`. Otherwise croner, unlike cronie and swarm-cronjob, treats the day field as restricted. */
+/**
+ * Simplifies a star with step 1 to a plain `*`. Otherwise the croner library would treat such a day field as a restriction of the days,
+ * which cronie and swarm-cronjob do not.
+ */
 function plainStar(field: string): string {
   return field.split(',').some((part) => /^[*?](\/0*1)?$/.test(part)) ? '*' : field
 }

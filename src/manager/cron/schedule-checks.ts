@@ -13,7 +13,8 @@ import { isScheduled, readsCronjobLabels, scheduleOf } from './schedule-of.ts'
 const { label: LABEL } = SCHEDULE.expression
 
 /**
- * @param before the previous spec. An unchanged label is not checked, because an older version may have stored it.
+ * Refuses an invalid schedule. A schedule label that is unchanged since the previous spec (`before`) is accepted, because an older version
+ * may have stored it without a check.
  * @throws {CodedError} INVALID_ARGUMENT
  */
 export function checkSchedule(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): void {

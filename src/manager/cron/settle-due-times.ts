@@ -59,11 +59,12 @@ function withPassedTimes(service: Service, schedule: Schedule, { nowMs, isBusy }
     isMissed ? dueMs : dueMs - 1,
     'the cluster had no working leader',
   )
-  // After the clock was set back, the same due time can occur twice.
+  // After the clock was set back, the same due time can pass twice. It must not start a second run.
   const hasRun = service.runs?.history.some((run) => run.dueMs === dueMs && run.iteration !== undefined)
   if (isMissed || hasRun || service.schedule?.waitingMs === dueMs) return accounted
   const reason = 'the previous run had not ended'
-  // A catch-up run waits instead of being skipped: the previous run may have ended during the outage without being reported yet.
+  // With the overlap rule `forbid`, skip the run while the previous one is still going. A late run waits instead, because the previous run
+  // may have ended during the outage without its node having reported that yet.
   if (schedule.overlap === 'forbid' && !isLate && (isBusy || openRun(service)))
     return withoutRun(withoutWaiting(accounted, reason), { outcome: 'skipped', dueMs, reason })
   return withState(withoutWaiting(accounted, reason), { waitingMs: dueMs })

@@ -8,8 +8,9 @@ import { isScheduled } from './schedule-of.ts'
 import { withState } from './settle-due-times.ts'
 
 /**
- * A scheduled job keeps its iteration, and an open run keeps its spec, so deploying starts no run and stops none.
- * @param current undefined for a new service
+ * Returns `next` with the state that a scheduled job needs, or without that state if `next` has no schedule. Deploying a scheduled job
+ * neither starts nor stops a run: the job keeps its iteration, and a run in progress keeps its old spec.
+ * @param current the stored service; undefined for a new one
  */
 export function withSchedule(view: StoreView, current: Service | undefined, next: Service): Service {
   if (isScheduled(view, next.spec)) {

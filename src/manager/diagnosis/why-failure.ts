@@ -1,4 +1,4 @@
-// Failures in `swarmctl why`. The view has already removed health check output for callers who may not read it.
+// Describes task failures for `swarmctl why`. Health check output needs no redaction here: a restricted caller's view has removed it.
 
 import type { Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'

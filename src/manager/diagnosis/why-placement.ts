@@ -21,13 +21,13 @@ export function awaitsNode(task: Task): boolean {
 }
 
 /**
- * Explains why the newest waiting task has no node; undefined if no task waits for a node. Tasks of a global service
- * are created for certain nodes, so only those nodes are checked.
- * @param map of the whole store, because hidden tasks fill nodes too
+ * Explains why the newest waiting task has no node; undefined if no task waits for a node. Tasks of a global service are created for
+ * certain nodes, so only those nodes are checked.
+ * @param map must be built from the whole store, because tasks that the caller cannot see use resources too
  */
 export function placementOf(view: StoreView, waiting: readonly Task[], map: ClusterMap): WhyPlacementJson | undefined {
   const task = newest(waiting)
-  // If the service waits for other services, its tasks do not need a node yet. The service's own problem says so.
+  // While the service waits for the services that it depends on, its tasks need no node yet, so there is no placement to explain.
   const whole = wholeView(view)
   if (!task || waitsFor(whole, whole.get('service', task.serviceId))) return undefined
   const filters = filtersWithVolumes(whole, storedObject(view, task))

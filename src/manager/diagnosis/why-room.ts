@@ -21,14 +21,14 @@ const MAX_HOLDERS = 3
 /** Something that the task needs and the node lacks. */
 interface Lack {
   readonly what: string
-  /** how much of it the tasks of one slot hold */
+  /** how much of the lacking resource the tasks of one slot hold */
   readonly heldBy: (slot: readonly Task[]) => number
   readonly text?: (amount: number) => string
 }
 
 /**
- * Returns a sentence for each of the first nodes that would take the task if they were empty. For services that the view hides, it reveals
- * no name, count or amount.
+ * For the first few nodes that would take the task if they were empty, returns a sentence that says who holds the lacking resources. The
+ * sentences reveal no name, count or amount of services that the view hides.
  */
 export function roomHolders(view: StoreView, waiting: Task): readonly string[] {
   const [whole, task] = [wholeView(view), storedObject(view, waiting)]

@@ -22,17 +22,20 @@ export interface AcmeClient {
 
 interface ServerRequest {
   readonly settings: AcmeSettings
-  /** roots for the connection to the server; undefined: the public ones */
+  /** the root certificates that verify the ACME server's TLS certificate; undefined means the public roots */
   readonly trustPem: string | undefined
 }
 
 export interface OrderRequest extends ServerRequest {
   readonly accountKeyPem: string
-  /** Called only for a new account, so the secret may be removed later. Throws if the secret is missing or invalid. */
+  /**
+   * Reads the external account from its secret, and throws if the secret is missing or invalid. It is called only when a new ACME account
+   * is registered, so the secret may be removed afterwards.
+   */
   readonly externalAccount: () => ExternalAccount
   readonly host: string
   readonly keyPem: string
-  /** the host's certificate, if it is from this server */
+  /** the host's current certificate, if the same ACME server has issued it */
   readonly replacesPem: string | undefined
   /** the order to continue; undefined: a new one */
   readonly url: string | undefined
@@ -49,7 +52,11 @@ export interface RenewalInfo extends RenewalWindow {
   readonly retryAfterMs: number
 }
 
-/** The trusted roots for an ACME server: only the configured ones for the cluster's, also public ones for others. @throws {CodedError} */
+/**
+ * The root certificates that verify an ACME server; undefined if the settings name none. The cluster's own ACME server is verified only
+ * with the configured roots, any other server with the public roots too.
+ * @throws {CodedError} ACME_SETTINGS if the config with the roots is missing
+ */
 export function trustOf(view: StoreView, { directory, trust }: AcmeSettings): string | undefined {
   if (!trust) return undefined
   const data = view.byName('config', trust)?.spec.Data
@@ -78,7 +85,7 @@ export function acmeObjectProblems(view: StoreView, { trust, eab }: AcmeSettings
   return problems
 }
 
-/** The label of the cluster that needs this secret or config, if any. */
+/** The name of the cluster's ACME label that needs this secret or config; undefined if none does. */
 export function acmeLabelUsing(view: StoreView, { kind, id, spec }: Secret | Config): string | undefined {
   const { [PROXY.acmeTrust.label]: trust, [PROXY.acmeEab.label]: eab } = view.cluster()?.spec.Labels ?? {}
   if (kind === 'config') return trust && trust === spec.Name ? PROXY.acmeTrust.label : undefined

@@ -14,7 +14,7 @@ export interface OrderPlan {
   readonly dueMs: number
   /** wall time of the next attempt; later than `dueMs` after a failure */
   readonly attemptMs: number
-  /** the last failure with these settings */
+  /** the last failed order, unless the ACME settings have changed since */
   readonly failure: OrderFailure | undefined
 }
 
@@ -35,8 +35,9 @@ export function namedDirectory(spec: SwarmSpec | undefined, { certificate, acme 
 }
 
 /**
- * A certificate is kept until it is due, even if the labels name another server. Only certificates that browsers distrust are replaced at
- * once. While the whole cluster uses a staging server, trusted certificates are renewed at their original issuer.
+ * Plans the host's next order; undefined if the host does not use ACME. A certificate is kept until its renewal time, even if the labels
+ * now name another ACME server. One that browsers distrust (signed by the cluster or by a staging server) is replaced at once if a better
+ * issuer is named. If the cluster switches to a staging server, trusted certificates are still renewed at their issuer.
  */
 export function orderPlan(spec: SwarmSpec | undefined, routes: HostRoutes, stored: Certificate): OrderPlan | undefined {
   const named = namedDirectory(spec, routes)
@@ -51,7 +52,7 @@ export function orderPlan(spec: SwarmSpec | undefined, routes: HostRoutes, store
   return { settings, dueMs, attemptMs: Math.max(dueMs, failure?.retryMs ?? 0), failure }
 }
 
-/** `attemptMs`, but ignoring a back-off that began while the leader's clock was ahead. */
+/** When to try the order next. The back-off after a failure is ignored if its stored times show that a leader's clock was ahead. */
 export function nextAttemptMs({ dueMs, attemptMs, failure }: OrderPlan, nowMs: number): number {
   const isMisdated = isFromTheFuture(failure?.atMs ?? 0, nowMs) || attemptMs > nowMs + LONGEST_RETRY_MS + HOUR_MS
   return isMisdated ? dueMs : attemptMs

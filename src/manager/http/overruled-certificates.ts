@@ -1,4 +1,5 @@
-// A host has one certificate, so one service's labels decide for all services on the host. Reports whose labels are overruled.
+// A host has only one certificate, so one service's labels decide for all services on that host. This file finds the services whose
+// certificate labels are ignored for that reason.
 
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
 import type { StoreView } from '../store/types.ts'
@@ -12,7 +13,10 @@ export interface Overruled {
 
 const MAX_WARNINGS = 8
 
-/** A service that requests no specific certificate is not reported if the winner has a shorter path, and so owns the host. */
+/**
+ * Finds the routes of one host that do not get the certificate they ask for. A route that asks for no specific certificate is reported only
+ * if its priority is below the winner's; otherwise the winner has the shorter path and counts as the host's owner.
+ */
 export function overruledCertificates(view: StoreView, { entries, certificate }: HostRoutes): readonly Overruled[] {
   const secure = entries.filter(({ route, isActive }) => isActive && route.scheme === 'https')
   const isGiven = typeof certificate === 'object'
@@ -37,7 +41,7 @@ export function overruledCertificates(view: StoreView, { entries, certificate }:
   })
 }
 
-/** The service must already be in the store. */
+/** Warnings about certificate conflicts that the service wins or loses. The service must already be in the store. */
 export function certificateWarnings(view: StoreView, serviceId: string): readonly string[] {
   if (view.get('service', serviceId)?.httpRole !== 'backend') return []
   const isOwn = ({ service }: RouteEntry): boolean => service.id === serviceId

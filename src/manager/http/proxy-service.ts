@@ -32,7 +32,7 @@ const FIRST_SPEC: ServiceSpec = {
       CapabilityDrop: ['ALL'],
       CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
       StopGracePeriod: 30e9,
-      // Workers replace this mount. An older worker does not, so it rejects the task with this path in the error, and gets no requests.
+      // The source is a placeholder that workers replace. A worker that is too old for the proxy rejects the task, naming this path.
       Mounts: [{ Type: 'bind', Source: '/run/swarmd/proxy-needs-feature-level-5', Target: PROXY_FOLDER }],
     },
   },
@@ -63,8 +63,8 @@ export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constrai
 }
 
 /**
- * An upgrade leaves a running proxy on the former default. Its nodes may be unable to pull another image, and an older
- * leader would change it back at each election.
+ * The proxy's image: the one that the settings name, or else the default. A proxy that runs the former default image keeps it after an
+ * upgrade, because its nodes may be unable to pull another image, and an older leader would change it back at each election.
  */
 function wantedImage(named: string | undefined, current: string | undefined): string {
   return named ?? (current === FORMER_DEFAULT_IMAGE ? current : PROXY.image.byDefault)

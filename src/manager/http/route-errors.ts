@@ -8,7 +8,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface RouteErrors {
-  /** as `shortUrl` gives it */
+  /** the route's URL, shortened by `shortUrl` */
   readonly route: string
   readonly json: RouteErrorsJson
 }
@@ -16,7 +16,7 @@ export interface RouteErrors {
 const NAMED_NODES = 3
 
 /**
- * By the name of the service, the worst route first.
+ * The failing routes of each service, by service name. The route with the highest share of errors comes first.
  * @param view the whole store
  */
 export function routeErrors(view: StoreView): ReadonlyMap<string, readonly RouteErrors[]> {

@@ -34,7 +34,7 @@ const CURVES: readonly string[] = ['prime256v1', 'secp384r1', 'secp521r1']
 
 const certificates = new WeakMap<Secret | Config, GivenCertificate>()
 
-/** The versions of the object that a label names, newest first. A stack's own object comes before others. */
+/** All versions of the secret or config `name`, newest first. If the service's stack has its own (`<stack>_<name>`), only those count. */
 export function versionsOf(view: StoreView, spec: ServiceSpec, kind: Kind, name: string): readonly (Secret | Config)[] {
   const stack = spec.Labels?.[STACK_LABEL]
   const all: readonly (Secret | Config)[] = view.list(kind)
@@ -75,7 +75,10 @@ export function resolvedSteps(view: StoreView, spec: ServiceSpec, route: Route):
   })
 }
 
-/** undefined if the tasks speak plain HTTP. @throws {ValueError} */
+/**
+ * How the proxy verifies the TLS certificates of the route's tasks; undefined if the tasks speak plain HTTP.
+ * @throws {ValueError}
+ */
 export function taskTrust(view: StoreView, spec: ServiceSpec, { host, options }: Route): Trust | undefined {
   const { protocol, tlsCa, tlsName = host, tlsVerify = true } = options
   if (protocol !== 'https') return undefined
@@ -162,7 +165,7 @@ function rootsOf(text: string): readonly string[] {
     if (roots.length > 0 && !roots.some(({ serialNumber }) => serialNumber.startsWith('-')))
       return roots.map(({ raw }) => raw.toString('base64'))
   } catch {
-    // the error below names the format
+    // A certificate that cannot be parsed gets the error below.
   }
   throw new ValueError('it must contain certificates in PEM, with positive serial numbers')
 }

@@ -12,9 +12,9 @@ import { traefikService } from '../../traefik/traefik-services.ts'
 import type { StoreView } from '../store/types.ts'
 import { isApart, type RouteReader } from './service-routes.ts'
 
-/** The proxy's own addresses, and those of the tasks behind it. */
+/** Matches hosts that mean the proxy itself (localhost, 127.x, 0.x) or the tasks behind it (240.x, the default back-end subnet). */
 const OWN_ADDRESS = /^(127|0|240)\.[\d.]+$|(^|\.)localhost$/
-/** Steps of a route that the proxy may skip when it calls the route's tasks directly. */
+/** The kinds of route steps that may be skipped when the proxy calls a route's tasks directly, for forward auth or error pages. */
 const PASSABLE: readonly string[] = ['allow', 'allow-hosts', 'headers', 'cors', 'cookie', 'max-body', 'error-pages']
 
 /** A route, and how the proxy reaches its tasks. */
@@ -23,7 +23,7 @@ export interface Served extends Pick<Peer, 'port' | 'tls'> {
   readonly route: Route
 }
 
-/** An instance is valid until the store changes. */
+/** Resolves the servers that routes name for forward auth or error pages. It caches results, so use it only until the store changes. */
 export class RoutePeers {
   readonly #view: StoreView
   readonly #services = new Map<string, readonly Service[]>()
@@ -49,9 +49,10 @@ export class RoutePeers {
   }
 
   /**
-   * @param user the service whose route names the server
+   * Decides how the proxy reaches the server `name`.
+   * @param user the spec of the service whose route names the server
    * @param served the routes of the cluster by host, highest priority first
-   * @throws {ValueError} with the reason why the proxy cannot ask that server
+   * @throws {ValueError} with the reason why the proxy cannot call that server
    */
   resolve(name: PeerName, uri: string, user: ServiceSpec, served: ReadonlyMap<string, readonly Served[]>): Peer {
     const service = this.#service(name, user)
@@ -98,8 +99,8 @@ export class RoutePeers {
 }
 
 /**
- * A short name is looked up in the route's own stack first. A service of another stack matches only on a shared network, because forward
- * auth with the wrong application would admit everybody if that application answers 200.
+ * The services that `name` may mean. The route's own stack is searched first. A network alias counts only on a network of the route's
+ * service or stack, because forward auth with the wrong application would admit everybody if that application answers 200.
  */
 export function peerCandidates<S extends Pick<Service, 'spec' | 'httpRole'>>(
   services: readonly S[],
@@ -130,9 +131,9 @@ function networksOf({ TaskTemplate }: ServiceSpec): readonly string[] {
 }
 
 /**
- * The route that would receive the request. The proxy must not send the request through itself: it would replace the forwarded headers, and
- * the auth server would then check its own host instead of the protected one. Wildcard routes are ignored, because some of their names may
- * point elsewhere.
+ * Finds the cluster's own route for this URL, so that the proxy can call the route's tasks directly. If the proxy sent the request through
+ * itself, it would replace the forwarded headers, and the auth server would check its own host instead of the protected one. Wildcard
+ * routes are ignored, because some of their host names may point elsewhere.
  */
 function ownRoute({ host, isSecure }: PeerUrl, uri: string, ofHost: readonly Served[]): Served | undefined {
   if (ofHost.length === 0) return undefined

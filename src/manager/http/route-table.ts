@@ -35,7 +35,7 @@ export interface RouteEntry<Server = Peer> {
   readonly tls: Trust | undefined
   /** false if an older service has the same route */
   readonly isActive: boolean
-  /** see SiteRoute */
+  /** true: the proxy must match this route by Traefik's stricter rules, because a later route has different access checks */
   readonly isStrict?: boolean
   readonly given: GivenCertificate | undefined
   readonly problems: readonly string[]
@@ -46,7 +46,7 @@ export interface HostRoutes {
   readonly entries: readonly RouteEntry[]
   /** Who provides the host's certificate. `acme`: an ACME server if one is named, otherwise the cluster. */
   readonly certificate: 'none' | 'cluster' | 'acme' | GivenCertificate
-  /** the server that a service has chosen instead of the cluster's */
+  /** the ACME server that a service has chosen for this host; undefined if the cluster's server is used */
   readonly acme: AcmeChoice | undefined
 }
 
@@ -136,12 +136,18 @@ function entryOf(
   return { service, route, steps, port, tls, isActive: owner === service, given, problems }
 }
 
-/** @param ports see `portsOf` */
+/**
+ * The container port to which the route leads: the one that it names, else the service's only port, else 80 or 443.
+ * @param ports the container ports that the service publishes, or else those that its image exposes
+ */
 export function portOfRoute({ port, options }: Route, ports: readonly number[]): number {
   return port ?? (ports.length === 1 ? ports[0]! : options.protocol === 'https' ? HTTPS_PORT : DEFAULT_PORT)
 }
 
-/** If its server cannot be found, forward auth answers 503, and error pages are left out. */
+/**
+ * Resolves the servers of the route's forward auth and error pages. If the auth server cannot be found, the route answers 503. If the
+ * server for error pages cannot be found, the route works without them.
+ */
 function withPeers(
   view: StoreView,
   entry: RouteEntry<PeerName>,
@@ -158,7 +164,7 @@ function withPeers(
     const peer = orElse(() => find(step.peer, step.uri), report)
     if (!peer) return isAuth ? [UNAVAILABLE] : []
     const service = view.get('service', peer.serviceId ?? '')
-    // Keep the step: the proxy tracks the tasks itself, and answers 503 while there is none.
+    // If the server has no serving task, report that but keep the step: the proxy notices by itself when a task starts serving.
     if (service && !view.tasksOfService(service.id).some((task) => task.httpRole && isServing(task)))
       report(`no task of ${service.spec.Name} takes requests of the proxy yet: see "swarmctl why ${service.spec.Name}"`)
     return [{ ...step, peer }]
@@ -185,7 +191,7 @@ function certificateOf(entries: readonly RouteEntry[]): HostRoutes['certificate'
   return secure.find(({ given }) => given)?.given ?? (isPrivate ? 'cluster' : 'acme')
 }
 
-/** If the services of a host disagree, the route with the lowest priority decides, which is usually the one for the whole host. */
+/** The ACME server that a host's routes name. If they disagree, the route with the lowest priority wins, usually the one for `/`. */
 function acmeChoice(view: StoreView, entries: readonly RouteEntry[]): AcmeChoice | undefined {
   for (const { service, route, isActive } of entries.toReversed()) {
     const { acme, acmeEab } = route.options
@@ -196,15 +202,18 @@ function acmeChoice(view: StoreView, entries: readonly RouteEntry[]): AcmeChoice
   return undefined
 }
 
-// Finds routes from Traefik labels that exempt a path from an access check. The proxy ignores letter case in paths, which must not widen
-// the exemption: Traefik sends /S/x to the protected route, not to the public /s/.
+// A route from Traefik labels may exempt a path such as /s/ from the access check of a broader route. The proxy ignores letter case in
+// paths, but Traefik does not: it sends /S/x to the protected route. So such routes are marked as strict, and are matched as in Traefik.
 
 interface Guarded {
   readonly route: Route
   readonly steps: readonly Step[]
 }
 
-/** @param all highest priority first */
+/**
+ * The routes that the proxy must match by Traefik's stricter rules, so that no request bypasses another route's access checks.
+ * @param all the routes, highest priority first
+ */
 function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {
   const guards = all.flatMap(({ route, steps }, rank) =>
     steps
@@ -213,7 +222,7 @@ function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {
   )
   const byHost = groupBy(guards, ({ route }) => route.host)
   const strict = all.filter(({ route: { scheme, host, path: given, match, when }, steps }, rank) => {
-    // Only swarmctl's own labels match folders, and they are meant to be case-insensitive.
+    // `match: 'folder'` comes only from swarmctl's own labels, whose paths are meant to ignore letter case.
     if (match === 'folder' || (given === '' && !when)) return false
     const path = given.toLowerCase()
     const own = new Set(steps.map((step) => JSON.stringify(step)))

@@ -26,7 +26,10 @@ function supportsRoutes(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'http')
 }
 
-/** The reader is valid until the store changes. It ignores the Traefik labels of a service that has swarmctl's own route label. */
+/**
+ * Returns a function that reads a spec's routes; use it only until the store changes. If a service has swarmctl's own route label, its
+ * Traefik labels are ignored.
+ */
 export function routeReader(view: StoreView): RouteReader {
   if (!supportsRoutes(view)) return () => NONE
   const { readsTraefik } = httpSettings(view.cluster()?.spec)
@@ -49,7 +52,7 @@ export function routeReader(view: StoreView): RouteReader {
   }
 }
 
-/** Finds a middleware in the labels of any service. It is valid until the store changes. */
+/** Returns a function that finds a Traefik middleware in the labels of any service; use it only until the store changes. */
 export function middlewareFinder(view: StoreView): (name: string) => Middleware | undefined {
   let shared: ReadonlyMap<string, Middleware> | undefined
   return (name) => {
@@ -63,8 +66,8 @@ export function isApart({ TaskTemplate }: ServiceSpec): boolean {
 }
 
 /**
- * A key that only one service may hold; undefined if any number of services may have the route. A canary's key differs from that of the
- * service whose requests it shares.
+ * The key by which conflicts between routes are detected: only one service may have a route with this key. A canary (a route with a weight)
+ * has another key than the main route. Undefined for the redirect for all hosts, which any number of services may have.
  */
 export function routeClaim(route: Route): string | undefined {
   const { host, path, match, when, options } = route
@@ -77,7 +80,7 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   if (objectKind === 'secret' || objectKind === 'config') return view.httpBackends().length > 0
   if (objectKind !== 'service') return objectKind === 'cluster' || objectKind === 'certificate'
   if (old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion) return false
-  // Forward auth refers to a service by name, so a service without routes can matter too.
+  // Forward auth names its server by a service's name or alias, so changing a service without routes can change routes too.
   const asNamed = (one: StoreEvent['new']): string | false =>
     one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole])
   const hasRole = [old, next].some((one) => one?.kind === 'service' && one.httpRole)

@@ -10,7 +10,7 @@ import { HOST_PREFIX } from './web-certificates.ts'
 
 const MAX_URL = 128
 
-/** undefined in the moment before the host has its first certificate */
+/** What the proxies need for one host; undefined for the short time in which a host with HTTPS has no certificate yet. */
 export function siteOf(view: StoreView, host: string, { entries, certificate }: HostRoutes): Site | undefined {
   const active = entries.filter(({ isActive }) => isActive)
   const routes = active.flatMap((entry) => siteRoute(view, entry, active) ?? [])
@@ -19,7 +19,10 @@ export function siteOf(view: StoreView, host: string, { entries, certificate }: 
   return pair && { host, routes, certificate: { certPem: pair.certPem, keyPem: pair.keyPem } }
 }
 
-/** A canary gets no separate route next to the main service, so that requests cannot bypass the main route's steps. */
+/**
+ * One route as the proxies get it. A canary (a route with a weight) becomes part of the main service's route and yields undefined here, so
+ * that its requests cannot bypass the main route's steps.
+ */
 function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[]): SiteRoute | undefined {
   const { scheme, path, match, when } = entry.route
   const other = all.find(
@@ -45,7 +48,7 @@ function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[
   return { ...route, canary: { percent, backend: backendOf(other) } }
 }
 
-/** Shortens the URL, because the proxy's table has little space. The hash keeps two long URLs distinct. */
+/** The route's name in the proxy's access log: its URL, cut to MAX_URL characters. A hash at the end keeps long URLs distinct. */
 export function shortUrl(route: Route): string {
   const url = routeUrl(route)
   if (url.length <= MAX_URL) return url

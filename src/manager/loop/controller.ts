@@ -12,7 +12,7 @@ export interface ReconcileContext {
   readonly random: Random
   /** periods in which this manager's process did not run; see `endOfWatch` */
   readonly stalls?: readonly Stall[]
-  /** wall time since which this manager has led without a clock change; see `startOfWatch` */
+  /** wall time since which this manager has been the leader and its clock has not been set; see `startOfWatch` */
   readonly steadySinceMs?: number | undefined
 }
 

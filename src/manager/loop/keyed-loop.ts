@@ -83,7 +83,7 @@ export class KeyedLoop {
     return this.#problems
   }
 
-  /** for metrics */
+  /** The number of keys that are queued, and of those with unanswered proposals, for the metrics. */
   depth(): { readonly queued: number; readonly inFlight: number } {
     return { queued: this.#queue.size, inFlight: this.#inFlight.size }
   }

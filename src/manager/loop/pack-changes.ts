@@ -33,7 +33,7 @@ function estimatedBytes(change: Change): number {
 /**
  * Packs `units`, which are groups of changes that must be applied together. Keeps the order and never splits a unit. A unit that is too
  * large for an entry becomes a transaction of its own, which the proposer refuses.
- * @param maxChanges lower than the default, if something adds changes later
+ * @param maxChanges maximum number of changes per transaction; lower it to leave room for changes that are added later
  */
 export function packChanges(
   units: Iterable<readonly Change[]>,

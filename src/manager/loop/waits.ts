@@ -4,7 +4,7 @@
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import type { ReconcileContext } from './controller.ts'
 
-/** A time limit that expired this long before `steadySinceMs` is not trusted: no leader was watching it, or a clock is wrong. */
+/** A time limit that expired more than this long before `steadySinceMs` starts again, because no leader watched it or a clock is wrong. */
 const UNWATCHED_MS = 3_600_000
 /** After a long stall of the leader, workers need up to this time to connect again and report. */
 const CATCH_UP_MS = 10_000
@@ -19,7 +19,10 @@ export function ageMs(storedMs: number, nowMs: number): number {
   return isFromTheFuture(storedMs, nowMs) ? Infinity : nowMs - storedMs
 }
 
-/** The start of a time limit stored as `storedMs`. A wrong clock restarts the limit, because its expiry kills or replaces something. */
+/**
+ * When a time limit began: normally `storedMs`. If that time seems to come from a wrong clock, the limit starts at `steadySinceMs` instead,
+ * because a false expiry would kill or replace something.
+ */
 export function startOfWatch(
   storedMs: number,
   durationMs: number,
@@ -36,8 +39,8 @@ export function endOfWait(storedMs: number, durationMs: number, nowMs: number): 
 }
 
 /**
- * Like `endOfWait`, for a time limit in which a node or task must act, or in which the leader monitors it. The leader's own stalls do not
- * count toward the limit, because it could observe nothing during them.
+ * Like `endOfWait`, but for a time limit during which the leader watches a node or task. The limit is extended by the periods in which the
+ * leader's process was stalled, because the leader could observe nothing then.
  */
 export function endOfWatch(
   givenMs: number,

@@ -6,7 +6,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { newUser, relabelled } from '../rbac/users.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 
-/** Well below the limit of a transaction's changes. */
+/** How many users one transaction creates. This is well below the maximum number of changes in a transaction. */
 const USERS_AT_ONCE = 100
 
 export class AccessConversion implements Controller {

@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 export interface AwaitLeaderOptions {
   /** the other managers, the most likely leader first; read again before each round */
   readonly managers: () => readonly ManagerAddress[]
-  /** Sends a `refresh` for the damaged member. @throws as `ConsensusMemberOptions.ask` */
+  /** Sends the membership request `refresh` to `target`, in the name of the damaged manager. Throws like `ConsensusMemberOptions.ask`. */
   readonly refresh: (target: ManagerAddress, signal: AbortSignal) => Promise<void>
   readonly clock: Clock
 }
@@ -22,7 +22,7 @@ export async function awaitLeader(options: AwaitLeaderOptions, signal: AbortSign
   await poll(options.clock, { everyMs: RETRY_MS, signal }, async () => {
     for (const target of options.managers()) {
       const answer = await ask(options, target, signal)
-      // The leader may have become a manager after this node's list was written.
+      // If a follower names the leader, ask that leader too: it may be missing from this node's list of managers.
       if (answer === 'leads' || (answer && (await ask(options, answer, signal)) === 'leads')) return true
     }
     return false

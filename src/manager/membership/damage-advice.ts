@@ -5,7 +5,10 @@ export interface ManagerDamage {
   readonly reason: string
   /** the swarm directory under the data root */
   readonly directory: string
-  /** `exhausted`: this manager has replaced its state with a new copy too often */
+  /**
+   * Whether other managers can repair this one. `none`: there are no others. `awaited`: this manager waits for them to send a new copy of
+   * the state. `exhausted`: it has already needed a new copy too often.
+   */
   readonly others: 'none' | 'awaited' | 'exhausted'
   /** whether `--force-new-cluster` finds a state to start from */
   readonly canSalvage: boolean

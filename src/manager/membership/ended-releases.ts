@@ -1,5 +1,5 @@
-// After a restore or a forced cluster, the store may not know which migrations of an open release have run, so the release ends. A failed
-// release would continue when its service recovers, so it ends too if it has steps left.
+// Ends unfinished releases after a restore or `--force-new-cluster`, because the store may not know which of their migrations have run. A
+// failed release with steps left is ended too, because it would otherwise continue when its failed service recovers.
 
 import { formatTime } from '../../lib/time/clock.ts'
 import { packChanges } from '../loop/pack-changes.ts'
@@ -12,7 +12,7 @@ export function endedReleases(store: StoreView, wallMs: number, why: string): re
     return state === 'running' || (state === 'failed' && hasStepsLeft && store.releasesOf(stack).at(-1)?.id === id)
   })
   const ids = new Set(open.map(({ id }) => id))
-  // Keep the job of a step that may be running, so that it can finish.
+  // Remove the `pre_start` jobs of these releases, except those that may be running, which are left to finish.
   const hooks = store
     .list('service')
     .filter(

@@ -17,7 +17,7 @@ function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | 
 
 /**
  * Refuses a manager below the cluster's level: it would not understand the log, and would ignore rules such as the roles of users.
- * @returns the checks for the transaction that records the manager, so that the level does not rise meanwhile
+ * @returns checks to add to the transaction that stores the manager; they fail if the cluster's level has risen in the meantime
  * @throws {CodedError} FEATURE_LEVEL
  */
 export function admitLevel(view: StoreView, featureLevel: number): Transaction {
@@ -48,7 +48,7 @@ export class FeatureLevel implements Controller {
     const featureLevel = raisedFeatureLevel(cluster, view.managers())
     if (featureLevel === undefined) return NOTHING
     const object = { ...cluster, featureLevel }
-    // Check the managers' versions, because an older manager may be joining or returning right now.
+    // The transaction fails if a manager's record has changed, because a manager with an older swarmd may be joining right now.
     const managers = view.managers().filter(({ role, manager }) => role === 'manager' || manager)
     return {
       transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }, ...managers.map(unchanged)]],

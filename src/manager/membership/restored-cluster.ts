@@ -127,7 +127,7 @@ function awaiting(store: Store, { host, wallMs, awaitNodesMs }: RestoreOptions, 
   )
 }
 
-/** Keeps migrations from running again: one that the backup shows as unfinished may have run since, followed by newer ones. */
+/** Stops unfinished migrations from starting after the restore. They may have run since the backup, and newer ones after them. */
 function idleMigrations(store: Store): readonly Transaction[] {
   const migrations = store.list('service').filter((service) => isMigration(store, service))
   const unstarted = migrations.flatMap(({ id }) => store.tasksOfService(id).filter(isStarting))

@@ -23,7 +23,7 @@ const NTFY_STYLES = {
   none: { priority: '2', tags: 'white_check_mark' },
 } as const
 
-/** A heartbeat ignores the message. */
+/** Builds the request that delivers `message`. A channel of the type `heartbeat` gets a plain GET request without the message. */
 export function channelRequest(channel: ChannelSettings, message?: Message): ChannelRequest {
   const url = new URL(channel.address)
   const authorization = authorizationOf(channel, url)

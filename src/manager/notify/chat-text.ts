@@ -20,14 +20,15 @@ export function chatTitle(clusterName: string, { kind, alerts, leftOut }: Messag
   return `${clusterName}: ${parts.join(', ')}`
 }
 
-/** undefined if the message only reports resolved problems */
+/** The highest severity among the open alerts that the message lists; undefined if it lists only resolved ones. */
 export function worstNews(message: Message): Severity | undefined {
   const open = listed(message).filter(({ state }) => state !== 'ended')
   return open.some(({ severity }) => severity === 'critical') ? 'critical' : open[0]?.severity
 }
 
 /**
- * Gives causes and advice if all of them fit. Otherwise it has one line for each alert, and counts those that do not fit.
+ * The body of a chat message. It includes each alert's cause and advice if the whole text fits into `maxBytes`. Otherwise it has one line
+ * per alert, and ends with the number of alerts that did not fit.
  * @param escaped escapes a text for the receiver
  */
 export function chatText(message: Message, maxBytes: number, escaped = (text: string): string => text): string {

@@ -27,7 +27,7 @@ export interface Message {
   readonly leftOut: number
 }
 
-/** undefined if there is nothing to say */
+/** The message that the channel should get now; undefined if it has no new or resolved alerts and no reminder is due. */
 export function dueMessage(channel: Channel, watch: ProblemWatch, wallMs: number): Message | undefined {
   const { alerts, remindedMs } = channel
   const reminds =

@@ -33,14 +33,20 @@ export function nextAlerts(channel: Channel, watch: ProblemWatch, wallMs: number
   return isDue ? [...alerts.values()] : undefined
 }
 
-/** Adds only the new alerts; undefined if there are none. A rate-limited channel stores them, so that it can report them later. */
+/**
+ * The channel's alerts plus those of `news` that it does not have yet; undefined if there are none to add. A channel that must wait for its
+ * rate limit stores new alerts this way, so that it can report them later.
+ */
 export function withBeginnings({ alerts }: Channel, news: readonly Alert[]): readonly Alert[] | undefined {
   const known = new Set(alerts.map(({ id }) => id))
   const begun = news.filter(({ id }) => !known.has(id))
   return begun.length > 0 ? [...alerts, ...begun] : undefined
 }
 
-/** The lasting problems that pass the channel's filters, except its own failure, which it could report only after recovering. */
+/**
+ * The lasting problems that pass the channel's filters. A failure of the channel itself is left out, because the channel could deliver that
+ * alert only after it has recovered.
+ */
 export function problemsOf({ id, stacks, severity }: Channel, watch: ProblemWatch): readonly LastingProblem[] {
   return watch
     .lasting()

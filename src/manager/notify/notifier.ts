@@ -1,5 +1,5 @@
-// The leader's loop that notifies channels of problems and sends heartbeats. It stores alerts before sending them, and the delivery
-// afterwards. So the next leader repeats at most a message that was in flight, and knows every problem that may have been reported.
+// The leader's loop that notifies channels of problems and sends heartbeats. It stores alerts before it sends them, and records the
+// delivery afterwards. So the next leader knows every problem that may have been reported, and repeats at most the message in flight.
 
 import { type ChannelState, isMuted } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
@@ -28,7 +28,7 @@ export interface NotifierOptions extends Omit<LoopOptions, 'random'> {
 const LOOK_MS = 5_000
 /** Maximum age of the cached problem list, because some problems begin and end without a change in the store. */
 const OLDEST_LIST_MS = 30_000
-/** A new leader resolves no problem until it has heard from all nodes, or until this time has passed. */
+/** A new leader reports no problem as resolved until it has heard from all nodes, or until this time has passed. */
 const LEARNING_MS = 600_000
 const STORE_RETRY_MS = 1_000
 
@@ -70,7 +70,7 @@ export class Notifier {
     }
   }
 
-  /** Returns the time until it should be called again. */
+  /** Starts to serve each channel that is not busy, and returns the delay until the next call. */
   #look(scope: Scope): number {
     const { view } = this.#options
     const channels = view.list('channel')

@@ -8,7 +8,9 @@ import type { SendResult } from './sender.ts'
 const RETRY_MS = { first: 10_000, max: Infinity }
 const LONGEST_RETRY_AFTER_MS = 3_600_000
 
-/** Returns the stored outcome itself if the attempt adds nothing to it, so that a steady channel causes no writes. */
+/**
+ * The outcome to store after an attempt to send. If nothing relevant has changed, returns the stored object itself, which saves a write.
+ */
 export function nextOutcome({ type, outcome }: Channel, result: SendResult, wallMs: number): Outcome {
   const failed = outcome?.error ? outcome : undefined
   if (result.kind === 'delivered') {
@@ -27,7 +29,7 @@ export function nextOutcome({ type, outcome }: Channel, result: SendResult, wall
 
 /**
  * How long the channel's next request must wait; 0 if it may go now.
- * @param sinceAttemptMs Infinity if this leader has made none
+ * @param sinceAttemptMs time since the channel's last request; Infinity if this leader has not sent one yet
  */
 export function waitMs({ type, periodMs, outcome }: Channel, sinceAttemptMs: number, wallMs: number): number {
   const { failures = 0, retryAtMs = 0 } = outcome ?? {}

@@ -7,7 +7,10 @@ type Paced = Pick<ChannelRecord, 'type' | 'paceMs'>
 
 interface Pace {
   readonly intervalMs: number
-  /** How many urgent messages may exceed the burst; they delay later messages. undefined: any number, without delaying later ones. */
+  /**
+   * How many urgent messages may be sent after the burst is used up; each of them delays later messages. If undefined, urgent messages are
+   * unlimited and delay nothing.
+   */
   readonly reserve?: number
 }
 
@@ -38,7 +41,10 @@ export function afterMessage(channel: Paced, wallMs: number): number {
   return wallMs + Math.min(debtMs(channel, wallMs) + intervalMs, (BURST + reserve) * intervalMs)
 }
 
-/** How far the channel is ahead of its rate. An impossibly large value comes from a wrong clock, and must not silence the channel. */
+/**
+ * The time until the channel has its full burst again. An impossibly long time comes from a wrong clock and counts as 0, so that it does
+ * not silence the channel.
+ */
 function debtMs(channel: Paced, wallMs: number): number {
   const { intervalMs, reserve = 0 } = paceOf(channel)
   const debt = Math.max(0, channel.paceMs - wallMs)

@@ -27,7 +27,7 @@ interface SeenProblem {
 export interface LastingProblem {
   readonly id: string
   readonly problem: ProblemJson
-  /** time since the problem had lasted for SETTLE_MS */
+  /** how long ago the problem began to count as lasting, which it does after SETTLE_MS */
   readonly forMs: number
 }
 
@@ -39,7 +39,7 @@ export class ProblemWatch {
   /** by alert id, in the order of the last list */
   #seen = new Map<string, SeenProblem>()
   #lastMs: number | undefined
-  /** how long complete lists have been watched */
+  /** for how long `observe` has been getting complete problem lists without interruption */
   #watchedMs = 0
 
   /**
@@ -65,25 +65,25 @@ export class ProblemWatch {
     this.#seen = next
   }
 
-  /** Whether a problem is about to be reported, in which case the next list must not come from the cache. */
+  /** Whether some problem is so new that it may be about to be reported. The caller must then not use a cached problem list. */
   get isSettling(): boolean {
     return [...this.#seen.values()].some(({ seenMs, goneMs }) => goneMs === undefined && seenMs < 2 * SETTLE_MS)
   }
 
-  /** in the order of the last list */
+  /** The current problems that have lasted for at least SETTLE_MS, in the order of the last observed list. */
   lasting(): readonly LastingProblem[] {
     return [...this.#seen].flatMap(([id, { problem, seenMs, goneMs }]) =>
       goneMs === undefined && seenMs >= SETTLE_MS ? [{ id, problem, forMs: seenMs - SETTLE_MS }] : [],
     )
   }
 
-  /** undefined unless the last list has it */
+  /** The problem with this alert id, if it was in the last observed list. */
   current(id: string): ProblemJson | undefined {
     const seen = this.#seen.get(id)
     return seen?.goneMs === undefined ? seen?.problem : undefined
   }
 
-  /** How long the problem has counted as ended; negative if it does not. */
+  /** How long the problem has counted as resolved; negative if it is still present or has not been gone for long enough. */
   endedForMs(id: string): number {
     const seen = this.#seen.get(id)
     if (!seen) return this.#watchedMs - SETTLE_MS

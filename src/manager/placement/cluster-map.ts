@@ -52,7 +52,9 @@ export class ClusterMap {
     return this.#failedOn.of(serviceId)
   }
 
-  /** Tasks with the same node requirements share a ranking. */
+  /**
+   * Returns the nodes ranked for these filters and spread labels. The ranking is cached, and shared by tasks with the same requirements.
+   */
   ranking(filters: readonly SharedFilter[], spreadLabels: readonly string[]): NodeRanking {
     const shared = filters.filter(({ isOfService }) => !isOfService)
     const key = JSON.stringify([spreadLabels, shared.map(({ what, asks }) => [what, asks])])
@@ -67,7 +69,7 @@ export class ClusterMap {
     this.#changed(task.nodeId)
   }
 
-  /** @returns whether a task event has made a slot release the resources that it had kept */
+  /** Updates the map. Returns true if the event has freed resources that a slot had kept for its next task (kept-room.ts). */
   observe(event: StoreEvent, view: StoreView): boolean {
     const { old, new: next } = event
     if (event.objectKind === 'node') {

@@ -1,4 +1,4 @@
-// Refuses nodes with disk pressure: they get no new slots, but keep the slots that they have.
+// A node that is short of disk space gets no tasks of other slots, but may still get the next task of a slot that it already has.
 
 import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { Node, Task } from '../../api/objects.ts'

@@ -16,7 +16,7 @@ import { startsAfterOthers } from './slot-room.ts'
 export interface Filter {
   check(info: NodeInfo): boolean
   explain(nodes: number): string
-  /** the text of `explain` without the number of nodes */
+  /** the reason for a refusal, such as "disk pressure": the text of `explain` without the number of nodes */
   readonly what: string
   /** for a refused node: the cause that the node itself has reported */
   reason?(info: NodeInfo): string
@@ -28,9 +28,9 @@ export interface Filter {
 
 /** A filter whose results can be reused for other tasks with the same requirements. */
 export interface SharedFilter extends Filter {
-  /** everything that `check` reads from the task, as JSON */
+  /** the task's requirements that `check` depends on, as a JSON value; it is part of the key under which results are cached */
   readonly asks: unknown
-  /** true: it refuses only nodes that have tasks of the same service */
+  /** true if the filter refuses only nodes that already have tasks of the task's own service */
   readonly isOfService?: true
 }
 
@@ -219,7 +219,7 @@ function ingress({ endpoint, httpRole }: Task): SharedFilter | undefined {
 
 function encryption(task: Task, isEncrypted: (networkId: string) => boolean): SharedFilter | undefined {
   if (!task.attachments.some(({ networkId }) => isEncrypted(networkId))) return undefined
-  // A node with encryption keys is accepted even if it reports a problem, because such a problem is temporary.
+  // A node is refused only if it has no encryption keys. If it has keys, an encryption problem that it reports is temporary.
   const reason = ({ node }: NodeInfo): string =>
     node.dataPath?.encryptionKeys.length === 0 ? node.dataPath.encryptionProblem : ''
   return {
@@ -243,7 +243,10 @@ function version(task: Task): SharedFilter | undefined {
   }
 }
 
-/** The filters for a task, given its slot: disk pressure does not exclude the slot's current node, and the slot's resources are free. */
+/**
+ * The filters for a task, adjusted for its slot: the slot's current node passes despite disk pressure, and resources that the task can take
+ * over from earlier tasks of the slot count as free.
+ */
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
@@ -285,7 +288,7 @@ export function firstRefusing(filters: readonly Filter[], info: NodeInfo): Filte
 
 /** Counts each node under the first filter that refuses it. The counts are stored with the placed task, to explain its placement later. */
 export class Tally {
-  /** by the filters' `what` */
+  /** the number of nodes that each filter has refused, by the filter's `what` */
   #refused = new Map<string, number>()
   nodes = 0
   fit = 0
@@ -307,7 +310,10 @@ export class Tally {
     return this.#refused.get(what) ?? 0
   }
 
-  /** @param said returns the cause that a node has reported, for a filter that has a `reason` */
+  /**
+   * Lists how many nodes each filter has refused, the most frequent reason first.
+   * @param said returns a suffix for a filter's text: the cause that a refused node has reported
+   */
   explain(filters: readonly Filter[], said: (filter: Filter) => string = () => ''): Explanation {
     const reasons = filters
       .filter((one) => this.refusedBy(one) > 0)

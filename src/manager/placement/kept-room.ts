@@ -11,7 +11,10 @@ import { wasAssigned } from './disk-pressure-filter.ts'
 import { hostPortsOf } from './node-info.ts'
 import { tasksInSlotOf } from './slot-room.ts'
 
-/** Whether the task needs something that other tasks could take. A job's slot ends with its task, so it keeps nothing. */
+/**
+ * Whether the task needs something scarce, such as reserved memory or a host port, that its slot should keep after the task ends. Always
+ * false for a job's task.
+ */
 export function mayKeepRoom(task: Task): boolean {
   if (task.jobIteration !== undefined) return false
   const { NanoCPUs, MemoryBytes, GenericResources } = task.spec.Resources?.Reservations ?? {}
@@ -33,7 +36,8 @@ export function keepsRoom(view: StoreView, task: Task): boolean {
   if (!isLast && successor.origin?.predecessorId !== task.id) return false
   const node = view.get('node', task.nodeId)
   if (!node || !nodeMeetsExpressions(node, successor.spec.Placement?.Constraints)) return false
-  // Two successors that each also need the other's room would deadlock. So one that needs more keeps the room for one attempt only.
+  // A successor that needs more than its predecessor keeps the room only until its first placement fails. Otherwise two successors that
+  // each need the other's room would wait forever.
   return successor.status.error === '' || !asksForMore(successor, task)
 }
 

@@ -62,12 +62,12 @@ export class NodeInfo implements Room {
   #nanoCpus = 0
   #memoryBytes = 0
   readonly #tasks = new Map<string, Task>()
-  /** by `slotKey` */
+  /** the node's tasks, grouped by `slotKey` */
   readonly #slots = new Map<string, readonly Task[]>()
   readonly #replicas = new Map<string, number>()
   readonly #activeByService = new Map<string, number>()
   readonly #hostPorts = new Map<string, number>()
-  /** by `slotKey` */
+  /** the generic resources that each slot uses, by `slotKey` */
   readonly #withGenericResources = new Map<string, GenericResources>()
   readonly #failures = new Map<string, number[]>()
 
@@ -80,7 +80,7 @@ export class NodeInfo implements Room {
     return this.#active
   }
 
-  /** The number of nodes to which its tunnels are broken. A single one counts as 0, because the fault may be at the other end. */
+  /** The number of other nodes to which this node's tunnels are broken. One counts as 0, because the fault may be at the other end. */
   get cutPeers(): number {
     const paths = this.node.dataPath?.brokenPaths
     const count = paths ? new Set(paths.map(({ nodeId }) => nodeId)).size : 0

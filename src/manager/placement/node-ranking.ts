@@ -8,7 +8,7 @@ import type { Spread } from './placement.ts'
 /** A subset of the nodes. Placing tasks on these has the same result as placing them on all nodes. */
 export interface Shortlist {
   readonly nodes: Iterable<NodeInfo>
-  /** the counts for all nodes that are not in `nodes` */
+  /** how many of the remaining nodes, those not in `nodes`, fit or are refused by each filter */
   readonly tally: Tally
 }
 
@@ -19,7 +19,7 @@ interface Entry {
   readonly active: number
   readonly cutPeers: number
   readonly refusing: Filter | undefined
-  /** the node's values for the placement preferences */
+  /** the node's values of the labels that tasks are spread over; nodes with the same values form a group */
   readonly group: string
 }
 
@@ -28,12 +28,12 @@ export class NodeRanking {
   readonly #filters: readonly Filter[]
   readonly #spread: Spread
   readonly #entries = new Map<string, Entry>()
-  /** the nodes that fit, the best first */
+  /** by `Entry.group`: the nodes that pass the filters, the best first */
   readonly #groups = new Map<string, Entry[]>()
   readonly #tally = new Tally()
   readonly #changed = new Set<string>()
 
-  /** @param nodes by id; the owner calls `changed` for each change */
+  /** @param nodes all nodes, by id; the owner of this map must call `changed` whenever one of them changes */
   constructor(nodes: ReadonlyMap<string, NodeInfo>, filters: readonly Filter[], spread: Spread) {
     this.#nodes = nodes
     this.#filters = filters
@@ -51,7 +51,7 @@ export class NodeRanking {
   }
 
   /**
-   * The only nodes that can be chosen: those that the service has used, and the best `taskCount` other nodes of each group.
+   * The only nodes that a placement of `taskCount` tasks can choose: the nodes in `used`, and the best `taskCount` others of each group.
    * @param used all nodes on which the service has tasks or has failed
    */
   shortlist(used: ReadonlySet<NodeInfo>, taskCount: number): Shortlist {

@@ -1,7 +1,6 @@
-// Chooses nodes for a group of equal tasks. The tasks are spread evenly over the values of each placement preference.
-// Among nodes with the same values, the node with the fewest tasks of the service comes first, then the node with the
-// fewest tasks in all, then the lower node id. Nodes where this version of the service keeps failing come last, and before
-// them those with broken tunnels. Pure, so the same state gives the same placement.
+// Chooses nodes for a group of equal tasks. The tasks are spread evenly over the values of each placement preference. Among nodes with the
+// same values, these criteria decide in order: the service's current spec does not keep failing on the node, fewer broken tunnels, fewer
+// tasks of the service, fewer tasks in all, lower node id. Pure, so the same state gives the same placement.
 
 import type { Task } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

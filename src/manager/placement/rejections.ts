@@ -12,13 +12,15 @@ export const MAX_REJECTING_NODES = 32
 export interface Rejections {
   readonly nodeIds: ReadonlySet<string>
   /**
-   * Raft index at which a node last accepted the spec that it had rejected; 0 if none has. The cause, such as a registry that was down, is
-   * then gone. Earlier rejections no longer count, or all replicas would gather on that node.
+   * Rejections before this Raft index no longer count; 0 if all count. At this index, a node accepted the spec that it had rejected before,
+   * so the cause (such as a registry outage) is gone. If older rejections still counted, all replicas would gather on that node.
    */
   readonly since: number
 }
 
-/** A cache, because a pass asks once for each rejected task, and each answer reads all tasks of the service. */
+/**
+ * Caches the last result of `rejectionsOf`. The scheduler calls it for each rejected task, and each call reads all tasks of the service.
+ */
 const lastAnswers = new WeakMap<StoreView, { readonly key: string; readonly rejections: Rejections }>()
 
 export function rejectionsOf(view: StoreView, { serviceId, specVersion }: Task): Rejections {
@@ -58,9 +60,9 @@ export function withRejections(view: StoreView, task: Task): Task {
 }
 
 /**
- * When all suitable nodes have rejected the slot's tasks, attempts alternate. One follows the normal spread, which is right if the cause
- * was the same everywhere. The next goes to the least recently tried node, which finds a single node that has been repaired.
- * @returns the nodes, least recently tried first; empty if this attempt follows the normal spread
+ * The nodes to retry when all suitable nodes have rejected the slot's tasks, least recently tried first. Only every second attempt uses
+ * this list, which finds a single node that has been repaired. For the other attempts the list is empty and the task is spread normally,
+ * which is right if the cause was the same on all nodes.
  */
 export function nodesToRetry({ rejections }: Task): readonly string[] {
   return rejections && rejections.repeats % 2 === 1 ? rejections.nodeIds : []

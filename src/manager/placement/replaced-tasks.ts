@@ -1,5 +1,5 @@
-// A task that has a successor is about to leave its node. If it counted when tasks are spread, it would push that successor away, to the
-// nodes and zones of the other replicas.
+// A task that is being replaced is about to leave its node, so it must not count when tasks are spread. Otherwise its successor would avoid
+// that node, and go to the nodes and zones of the other replicas.
 
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
@@ -7,8 +7,8 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 
 /**
- * Counts by node id the tasks that were not told to stop yet, although their slot has a newer one.
- * @param tasks of one service
+ * By node id: the number of tasks that already have a successor in their slot, but were not told to stop yet.
+ * @param tasks the tasks of one service
  */
 export function replacedTasks(tasks: readonly Task[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()

@@ -20,7 +20,10 @@ export interface SlotRoom {
 
 const NO_ROOM: SlotRoom = { nanoCpus: 0, memoryBytes: 0, generic: [], replicas: 0 }
 
-/** @param given the tasks of one slot on one node; an ended task counts (kept-room.ts) only while it is the newest */
+/**
+ * The resources that a slot uses on a node. An ended task counts only while it is the slot's newest there (see kept-room.ts).
+ * @param given the tasks of one slot on one node
+ */
 export function slotRoom(given: readonly Task[]): SlotRoom {
   const [first] = given
   if (!first) return NO_ROOM
@@ -44,13 +47,16 @@ function placesOf(task: Task): number {
   return Number(isLive(task) || hasEnded(task))
 }
 
-/** Whether the task was placed on its predecessor's resources and has not been told to start. */
+/** Whether the task will take over its predecessor's resources and has not been told to start, so that it uses none of its own yet. */
 export function waitsInRoom({ sharesRoom, desiredState, status }: Task): boolean {
   if (!sharesRoom || compareTaskStates(status.state, 'ready') > 0) return false
   return desiredState === 'ready' || !isToRun(desiredState)
 }
 
-/** Whether the task starts only when the other tasks of its slot have ended. With start-first, a delayed restart runs beside the old task. */
+/**
+ * Whether the task will start only after the other tasks of its slot have ended. The desired state `ready` does not prove that: in a
+ * start-first service, a task may only be waiting for its restart delay, and then runs beside the old task.
+ */
 export function startsAfterOthers(view: StoreView, task: Task): boolean {
   if (task.desiredState !== 'ready' || !hasFeature(view.cluster(), 'safeUpdates')) return false
   if (task.followsPredecessor) return true

@@ -32,8 +32,9 @@ export function* findProblems(view: StoreView, facts: ProblemFacts): Steps<reado
 }
 
 /**
- * The list of problems, with totals. Jobs are not counted. The store may change between steps, but each service is evaluated in one.
- * @param stacks lists only what belongs to these stacks, and a missing leader
+ * The list of problems, with totals of nodes, services and tasks that leave out jobs. The store may change whenever this generator yields,
+ * but each service is evaluated without a pause.
+ * @param stacks if given, only problems of these stacks are listed; a missing leader is always listed
  */
 export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): Steps<StatusJson> {
   const { nowMs, onsets } = facts
@@ -41,7 +42,8 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const evaluated = yield* evaluate(view, services, facts)
   const { counts } = evaluated
   const nodes = view.list('node')
-  // Without a leader, report only that: the outdated store would show resolved problems, and tasks as late that only wait for a leader.
+  // Without a leader, list no other problem. The store is outdated, so it may show problems that are resolved, and tasks that seem late
+  // only because they wait for a leader.
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
@@ -86,7 +88,7 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
   return evaluated
 }
 
-/** One fault may cause several problems with the same key. Only the first is kept, so the most informative ones come first. */
+/** Collects all problems, the most informative kinds first. The order matters, because only the first problem with each key is kept. */
 function problemsOf(
   view: StoreView,
   facts: ProblemFacts,

@@ -9,7 +9,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { command, type Finding } from './problem.ts'
 
-/** A run may overlap a due time occasionally. It counts as hanging after this many. */
+/** A run counts as hanging after it has outlasted this many due times. Outlasting one now and then is normal. */
 const DUE_TIMES = 3
 const LEAST_MS = 60_000
 /** After a run has lasted this long, one missed due time is enough. Otherwise a nightly job would hang for three nights. */
@@ -61,7 +61,7 @@ function outlasting(view: StoreView, job: Service, run: JobRun, runsMs: number):
 function neverEnding({ spec, runs }: Service): Hang | undefined {
   const started = (runs?.history ?? []).filter(({ iteration }) => iteration !== undefined)
   const isReplaced = ({ outcome, startedMs = 0, endedMs = 0 }: JobRun, at: number): boolean => {
-    // The newest run has no successor until its tasks have stopped.
+    // A run was replaced if the next one became due during it. The newest run has no next one until its tasks have stopped.
     const { dueMs = startedMs } = started[at + 1] ?? {}
     return outcome === undefined || (outcome === 'stopped' && dueMs >= startedMs && dueMs <= endedMs)
   }

@@ -15,7 +15,7 @@ import { oldestLoop, stuck } from './services.ts'
 import { isLoop, slotConditions } from './slot-conditions.ts'
 
 export function jobProblem(view: StoreView, job: Service, nowMs: number): ProblemJson | undefined {
-  // The release reports a failed `pre_start` step, and a user who has paused a job knows about it.
+  // Skip `pre_start` jobs, whose failures are reported for their release, and jobs that a user has paused.
   if (job.preStartOf || job.schedule?.pausedBy !== undefined) return undefined
   const finding =
     hangingRun(view, job, nowMs) ?? failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
@@ -49,7 +49,7 @@ function failed(view: StoreView, job: Service): Finding | undefined {
   }
 }
 
-/** Without an attempt limit, a job never finally fails. It also waits for a node indefinitely. Both cases are reported here. */
+/** Reports a job whose tasks keep failing or do not start. Such a job may never end as failed, because it can retry or wait forever. */
 function stalled(view: StoreView, job: Service, nowMs: number): Finding | undefined {
   const { Name = '' } = job.spec
   const open = slotConditions(view, job, nowMs).filter(({ task }) => isLive(task) && task.status.state !== 'complete')

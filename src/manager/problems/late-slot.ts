@@ -23,9 +23,9 @@ export interface LateSlot {
   readonly cause: () => string
 }
 
-/** for a task that no node takes */
+/** A slot counts as late after its task has waited this long for a node, a volume or an address. */
 export const STALLED_TIMEOUT_MS = 30_000
-/** for a task that is starting: it waits for its image, its health check or its dependencies */
+/** A slot counts as late after its task has been starting for this long, waiting for its image, health check or dependencies. */
 export const STARTING_TIMEOUT_MS = 5 * 60_000
 
 /** @param isStillListed the service was already short of replicas at the last check, so a new attempt does not restart the timeout */
@@ -42,12 +42,12 @@ export function lateSlot(
   const cause = () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before)
   const first = firstAttempt(view, task)
   const isUnready = task.status.state === 'running'
-  // The restart delay after a success is the pause that the user has asked for.
+  // If the previous task completed successfully, the wait begins only after the restart delay, which the user has asked for.
   const since = isUnready
     ? task.meta.updatedAt
     : (before?.status.state === 'complete' && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
   if (isStillListed || hadGivenUp(service, slot, predecessorOf(view, first))) return { since, cause }
-  // A task that has waited long for its node or its volume still needs time to start.
+  // Count from the task's placement, because a task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
   const isMisdated = isFromTheFuture(parseTime(first.meta.createdAt), nowMs)
   const waitedMs = isMisdated ? Infinity : nowMs - Math.max(parseTime(since), parseTime(placedAt))
@@ -59,7 +59,7 @@ function predecessorOf(view: StoreView, task: Task): Task | undefined {
   return view.get('task', task.origin?.predecessorId ?? '')
 }
 
-/** Attempts that fail at their start, or are replaced before they serve, do not restart the timeout. */
+/** The first of the slot's consecutive tasks that never served. The timeout counts from this task, so that retries do not restart it. */
 function firstAttempt(view: StoreView, task: Task): Task {
   const before = predecessorOf(view, task)
   return before && ((task.failures && before.failures) || wasDown(before)) ? firstAttempt(view, before) : task
@@ -81,7 +81,7 @@ function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number)
   if (wait !== 'node' && wait !== 'volume' && wait !== 'volume-move') return startingMs
   if (wait === 'volume-move' || (wait === 'volume' && view.volumesOfService(task.serviceName).some(isOnItsWay)))
     return Number.POSITIVE_INFINITY
-  // The predecessor may hold the port or the memory that the task needs.
+  // Allow the longer timeout while the predecessor still runs, because it may hold the port or the memory that the task needs.
   const before = predecessorOf(view, task)
   const isHeldUp = before !== undefined && mayRun(before) && view.get('node', before.nodeId)?.status.state === 'ready'
   return isHeldUp ? startingMs : STALLED_TIMEOUT_MS
@@ -91,7 +91,7 @@ function isUnallocated({ problem }: Service, { status }: Task): boolean {
   return status.state === 'new' && problem !== undefined
 }
 
-/** A move has no time limit, and a failed move is reported as a problem of the volume. */
+/** Whether the volume is being moved without a problem. Its task is then never late, because a move may take any time. */
 function isOnItsWay({ move, problem }: Volume): boolean {
   return move !== undefined && problem === undefined
 }

@@ -15,7 +15,7 @@ import { whyNode } from './nodes.ts'
 import { isOfPaths } from './paths.ts'
 import { command, type Finding, isAway, ofNode } from './problem.ts'
 
-/** `Summary` is appended to the node's name. */
+/** A problem of one node. Its `Summary` continues a sentence that begins with "node <name>". */
 type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
 
 const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreView) => Fault | undefined>> = {
@@ -33,7 +33,8 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
 const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
-  // The last report of an absent node is outdated, except for an engine fault: stopping swarmd does not repair the engine.
+  // The last report of a node whose swarmd was stopped on purpose is outdated. Only its engine fault is still listed, because stopping
+  // swarmd does not repair the engine.
   const up = view.list('node').filter((node) => node.status.state !== 'down')
   const present = up.filter((node) => !isAway(node, nowMs))
   const faults = up.flatMap((node) =>
@@ -49,7 +50,7 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
 
 function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView): Fault | undefined {
   const isDrained = spec.Availability === 'drain'
-  // An older worker reports no `EngineOutage`, because it does not check which containers are left.
+  // A drained node's engine fault matters only while tasks remain there. That is unknown for an older worker, which has no `EngineOutage`.
   const holdsDrain = isDrained && description.EngineOutage !== undefined && wholeView(view).tasksOfNode(id).some(mayRun)
   if (!description.EngineProblem || (isDrained && !holdsDrain)) return undefined
   return {

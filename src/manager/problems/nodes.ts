@@ -13,7 +13,7 @@ import { command, type Finding, isAway, ofNode, type ProblemFacts } from './prob
 
 /** After an election, every node is unknown for a moment. */
 const UNKNOWN_MS = 10_000
-/** as long as a new manager may take to catch up with the log */
+/** A promotion may take this long, because the new manager has to catch up with the Raft log. */
 const PROMOTION_MS = 60_000
 
 export function noLeader(view: StoreView): ProblemJson {
@@ -31,7 +31,10 @@ export function noLeader(view: StoreView): ProblemJson {
   }
 }
 
-/** One summary problem for all spared nodes, because the problems of single nodes do not show how much of the cluster is missing. */
+/**
+ * When many nodes fall silent at once, the leader waits before it replaces their tasks (`isSpared`). This is reported as one problem,
+ * because the problems of single nodes would not show how much of the cluster is missing.
+ */
 export function silentNodes(view: StoreView): readonly ProblemJson[] {
   const spared = view.list('node').filter(isSpared)
   if (spared.length === 0) return []

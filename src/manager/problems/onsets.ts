@@ -39,7 +39,10 @@ export class Onsets {
     }
   }
 
-  /** A problem that began before it was last seen is the same problem, so it keeps its original `Since`. */
+  /**
+   * Returns the problem with the earliest known `Since`. If a problem with the same key was seen at or after this one's `Since`, both are
+   * the same problem, and the remembered start is kept.
+   */
   keep(problem: ProblemJson, nowMs: number): ProblemJson {
     const { Key, Since } = problem
     if (Since === '') return problem

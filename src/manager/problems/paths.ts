@@ -16,7 +16,7 @@ interface Break extends Omit<BrokenPath, 'nodeId'> {
 
 const NAMED_MAX = 5
 
-/** `Summary` is appended to the node's name. */
+/** The problems that a data plane reports, by their code. Each `Summary` continues a sentence that begins with the node's name. */
 const REPORTED: Readonly<
   Record<string, Pick<Finding, 'Severity' | 'Summary' | 'Advice' | 'Command'> & { readonly part: string }>
 > = {

@@ -21,7 +21,7 @@ export interface ProblemFacts {
   readonly hasLeader: boolean
   /** Whether this manager reaches another one. A follower knows this only of the leader. */
   readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
-  /** If undefined, `Since` of a long crash loop is the oldest failure that the store still has. */
+  /** Remembers when problems began. Without it, `Since` of a long crash loop is only the oldest failure that the store still has. */
   readonly onsets?: Onsets
 }
 
@@ -38,7 +38,7 @@ const MAX_CAUSE_LENGTH = 400
 /** A service has at most one problem, so its key stays the same when the kind of problem changes. */
 export function ofService(view: StoreView, service: Service, finding: Finding): ProblemJson {
   const { Name = '', Labels } = service.spec
-  // Use the stored spec: a restricted view's spec does not contain the values that must be redacted.
+  // Find the values to redact in the stored spec, because a restricted caller's view has already hidden them in `service.spec`.
   const { spec, previousSpec = {} } = storedObject(view, service)
   const cause = [spec, previousSpec].reduce((text, each) => withoutValues(text, each, VIEWER), finding.Cause)
   return {
@@ -64,7 +64,7 @@ export function isRecent(time: string, nowMs: number): boolean {
   return ageMs(parseTime(time), nowMs) < NOTICE_MS
 }
 
-/** Whether swarmd was stopped on purpose, and its time to return has not passed. */
+/** Whether the node's swarmd was stopped on purpose, and the grace period for its restart has not ended. */
 export function isAway(node: Node | undefined, nowMs: number): boolean {
   const untilMs = parseTime(node?.awayUntil ?? '')
   return untilMs > nowMs && !isFromTheFuture(untilMs - PLANNED_STOP_MS, nowMs)

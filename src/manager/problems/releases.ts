@@ -22,7 +22,7 @@ export function releaseProblems(view: StoreView, nowMs: number): readonly Proble
   })
 }
 
-/** Uses the key of the failed service, so that the service's own problem takes precedence. */
+/** The problem of a failed release. It has the failed service's key, so it is hidden if that service has a problem of its own. */
 function failure(view: StoreView, failed: Release, rollback: Release | undefined): ProblemJson {
   const { stack, number, steps, reason, endedAt } = withShownReasons(wholeView(view), VIEWER, failed)
   const step = steps.find(({ state }) => state === 'failed')

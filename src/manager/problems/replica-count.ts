@@ -70,7 +70,10 @@ function awaitedToComplete(services: readonly Service[]): ReadonlySet<string> {
   return names
 }
 
-/** A global service makes a task for a node of any platform, but needs none where its image cannot run. */
+/**
+ * Whether a global service should have a running task on the node of `last`. The orchestrator also creates tasks for nodes of a platform
+ * that the image does not support, but these do not count as missing.
+ */
 function isWantedOnNode(view: StoreView, { spec }: Service, last: Task): boolean {
   const node = view.get('node', last.nodeId)
   if (!node || isInvalidNode(node) || node.spec.Availability === 'pause') return false

@@ -64,7 +64,7 @@ function placeOf({ task }: EvaluatedSlot): string {
   return String(task.slot || task.nodeId)
 }
 
-/** @param listed the slots that were down or kept failing when the service was last listed */
+/** @param listed the slots that were down or kept failing when the problem list last included this service */
 function missingReplicas(
   view: StoreView,
   count: ReplicaCount,

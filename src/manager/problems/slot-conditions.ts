@@ -29,7 +29,7 @@ export function isLoop(slot: EvaluatedSlot): slot is CrashLoop {
   return slot.kind === 'failing'
 }
 
-/** @param task must have ended */
+/** Whether the task, which must have ended, ran for at most SHORT_LIFE_MS. */
 export function isShortLived(task: Task): boolean {
   const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
   return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS

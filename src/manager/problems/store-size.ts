@@ -9,7 +9,7 @@ import { ofCluster } from './nodes.ts'
 import { command } from './problem.ts'
 
 const WARNING_SHARE = 0.75
-/** Counts as full from this share on, because requests are refused before the limit is reached exactly. */
+/** The store counts as full at this fraction of a limit, because requests are refused before the limit is reached exactly. */
 const FULL_SHARE = 0.99
 const NAMED = 3
 

@@ -16,7 +16,7 @@ import { failureText } from './failure-text.ts'
 import { STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { command, type Finding, isRecent, ofService } from './problem.ts'
 
-/** Waiting for a pull or a restart gets the same timeout as starting a task. */
+/** What an update can wait for, and after how long that wait is reported as a problem. */
 const WAITS = {
   node: { what: 'a node', timeoutMs: STALLED_TIMEOUT_MS, remedy: 'Make room for the new tasks' },
   image: { what: 'its image', timeoutMs: STARTING_TIMEOUT_MS, remedy: 'Check that the nodes can pull the image' },

@@ -29,7 +29,7 @@ export function volumesInTrouble(view: StoreView, nowMs: number): readonly Probl
     // Diverged volumes of the same name share one problem.
     if (isDiverged || volume.presence === 'missing')
       return listed(`volume/${isDiverged ? spec.Name : id}`, inDoubt(view, volume, isDiverged, nowMs))
-    // A recovery has its own key, so that a late copy does not hide that writes were lost.
+    // A recovery from a copy is listed under its own key, so that another problem of the volume cannot hide that writes were lost.
     return [
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
       ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs)),
@@ -78,7 +78,10 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
   return ageMs(parseTime(since), nowMs) > (last ? everyMs : 0) + COPY_TIMEOUT_MS ? since : undefined
 }
 
-/** A move that a user requested is not retried, and its failure stays in the record. So it is listed only while it is recent. */
+/**
+ * Reports a failed move, or old data left on another node. A failed move that a user requested is listed only while it is recent, because
+ * it is not retried and its failure stays in the volume's record.
+ */
 function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
   const { problem, move } = volume
   if (!problem || problem.action === 'copy') return undefined

@@ -34,7 +34,7 @@ export class AcmeOrders {
   readonly #options: AcmeOrdersOptions
   readonly #ordering = new Set<string>()
   #changed = new AbortController()
-  /** by directory, monotonic */
+  /** by the ACME server's directory URL: the monotonic time until which no order is sent to that server */
   readonly #pausedUntilMs = new Map<string, number>()
 
   constructor(options: AcmeOrdersOptions) {

@@ -1,5 +1,5 @@
 // Gives each host with HTTPS a certificate that the cluster signs, and renews it. With ACME, this certificate is used until AcmeOrders
-// replaces it. A certificate from ACME outlives its route, because ACME servers limit new orders.
+// replaces it. A certificate from ACME is kept until it expires, even if its route is removed, because ACME servers limit new orders.
 
 import { namedDirectory } from '../http/order-plan.ts'
 import { routeTable } from '../http/route-table.ts'

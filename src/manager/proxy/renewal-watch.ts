@@ -22,7 +22,10 @@ const PAUSE_MS = 200
 
 export class RenewalWatch {
   readonly #options: AcmeOrdersOptions
-  /** Keyed by host, not by certificate, so that a server that wants each new certificate renewed at once gets only one order an hour. */
+  /**
+   * By host: the monotonic time at which to ask again. The time also applies to the host's next certificate, so a server that wants every
+   * new certificate renewed at once causes at most one order an hour.
+   */
   readonly #askAtMs = new Map<string, number>()
 
   constructor(options: AcmeOrdersOptions) {

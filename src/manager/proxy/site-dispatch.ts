@@ -26,7 +26,7 @@ export class SiteDispatch implements SiteFeed {
   readonly #options: SiteFeedOptions
   /** the feature level of each worker that can run a proxy */
   readonly #capable = new WeakMap<Session, number>()
-  /** sessions that have all of `#sites` */
+  /** the sessions that have received all of `#sites`, and now need only changes */
   #current = new WeakSet<Session>()
   readonly #sites = new Map<string, { readonly site: Site; readonly json: string }>()
   #thumbprint = ''
@@ -65,7 +65,7 @@ export class SiteDispatch implements SiteFeed {
     const nodes = new Set(tasks.filter(hasEndpoints).map(({ nodeId }) => nodeId))
     const change = this.#refresh()
     const settings = proxySettings(view.cluster()?.spec)
-    // Send all sites again, because those for an older worker depend on the settings.
+    // If the proxy settings have changed, send all sites again: the form in which an older worker gets them depends on the settings.
     if (!isDeepStrictEqual(settings, this.#settings)) this.#current = new WeakSet()
     this.#settings = settings
     for (const session of sessions.values()) {
@@ -77,7 +77,7 @@ export class SiteDispatch implements SiteFeed {
     }
   }
 
-  /** Returns undefined if nothing has changed. */
+  /** Derives `#sites` again, and returns the changed and the removed sites; undefined if there are none. */
   #refresh(): Pick<SitesMessage, 'set' | 'removed'> | undefined {
     const { view } = this.#options
     const table = routeTable(view)

@@ -25,7 +25,7 @@ export interface Asker {
   readonly rights: Rights
 }
 
-/** The kinds that stacks consist of. Apart from a stack's history, only admins change objects of other kinds. */
+/** The kinds of objects that a stack consists of. Apart from releases and revisions, only admins may change other kinds. */
 type StackObject = Service | Network | Secret | Config
 
 /** The parts of an object that the rules read. */
@@ -91,7 +91,7 @@ export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, s
   const added = without(violations, before)
   if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
   const lock = violations.find(isLocking)
-  // A label set by an admin may restrict a privilege of the service, such as the role of a Docker socket. A rollback must not drop it.
+  // A rollback must not drop a label that only an admin may set, because it may limit a privilege, such as the role of a Docker socket.
   const losesLimit = without(before, violations).some(({ rule }) => rule === 'label')
   if (lock && (update.kind === 'deploy' || losesLimit))
     throw forbidden(wanted, lock, {
@@ -113,7 +113,10 @@ export function authorizeRemoval(view: StoreView, asker: Asker, object: StackObj
     throw new CodedError('FAILED_PRECONDITION', `${object.kind} ${object.spec.Name} is in use outside its stack`)
 }
 
-/** Refuses to drop a volume with a driver or options: the volume stays on its nodes, and managers know its options only from the spec. */
+/**
+ * Refuses an update that stops mounting a volume with a driver or options. The volume would stay on its nodes, but managers would no longer
+ * know about its options, which they read only from the spec.
+ */
 function requireDriversKept({ kind, spec }: Service, next: ServiceSpec): void {
   const kept = new Set(namedVolumes(next).map(({ Source }) => Source))
   const dropped = namedVolumes(spec).find(

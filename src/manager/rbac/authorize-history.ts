@@ -44,7 +44,7 @@ function isDeployment(object: Release | Revision): boolean {
   return object.kind === 'release' && (object.cause === 'deploy' || object.cause === 'restore')
 }
 
-/** An operator cannot supply a new spec. An operator's request only records the running specs before it replaces them. */
+/** A deployer may store any spec of the stack as a revision. An operator may only record a spec that a service already has. */
 function mayAddRevision(view: StoreView, { rights }: Asker, { stack, spec }: Revision): boolean {
   if (stackIn(spec) !== stack) return false
   return may(rights, 'deploy') || isDeepStrictEqual(view.byName('service', spec.Name ?? '')?.spec, spec)
@@ -52,7 +52,7 @@ function mayAddRevision(view: StoreView, { rights }: Asker, { stack, spec }: Rev
 
 function mayAddRelease(view: StoreView, { caller, rights }: Asker, release: Release): boolean {
   const { stack, cause, asker, steps, revisionIds, rollsBackOnFailure } = release
-  // The revisions that the store does not have yet are created by the same transaction.
+  // All revisions must belong to this stack. One that the store does not have yet is created and checked in the same transaction.
   if (revisionIds.some((id) => (view.get('revision', id)?.stack ?? stack) !== stack)) return false
   switch (cause) {
     case 'deploy':

@@ -28,7 +28,7 @@ export function authorizePlan(
   const check = (action: PlannedAction): void => {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
-    // Only the removal of services is checked: the client skips a surplus network, secret or config that it cannot remove.
+    // Removals are checked only for services. If the client may not remove an unused network, secret or config, it just skips it.
     if (Action === 'remove' && stored?.kind === 'service') authorizeRemoval(whole, asker, stored)
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
       authorizeWanted(whole, asker, wanted(action), stored)

@@ -93,7 +93,7 @@ export function portsOverlap(one: string, other: string): boolean {
   return a !== undefined && a.protocol === b?.protocol && a.first <= b.last && b.first <= a.last
 }
 
-/** The path must match exactly, apart from a trailing slash, because the engine follows symbolic links. */
+/** Whether the stack may bind-mount `source`. Paths below an allowed folder are not allowed, because they could be symbolic links. */
 export function allowsFolder({ folders }: Exceptions, source: string, isReadOnly: boolean): boolean {
   const path = source.replace(/\/$/, '')
   return FOLDER.test(path) && (folders.includes(path) || (isReadOnly && folders.includes(`${path}${READ_ONLY_SUFFIX}`)))

@@ -10,8 +10,8 @@ import { authorizeChange } from './authorize-change.ts'
 import { rightsOf } from './rights-of.ts'
 
 /**
- * Checks each transaction by the rights that the caller has at that moment. The store refuses it if those rights, the stack's exceptions
- * or an object to remove change before it is applied.
+ * Checks each transaction against the caller's rights at that moment. It also adds version checks, so that the store refuses the
+ * transaction if the caller's rights, the stack's exceptions or an object that it removes have changed in the meantime.
  * @param view the whole store
  */
 export function guardedProposer(proposer: Proposer, view: StoreView, caller: Caller, clock: Clock): Proposer {

@@ -10,7 +10,7 @@ import { CodedError } from '../../lib/errors.ts'
 
 export const HIDDEN = '<hidden>'
 
-/** `place` names the value for users, and is unique in its spec. */
+/** Called for each value of a spec; returns the value to put there. `place` says where the value is, and is unique within the spec. */
 type Visit = (place: string, value: string, kind: 'plain' | 'credential' | 'environment') => string
 
 const CREDENTIAL_NAME =

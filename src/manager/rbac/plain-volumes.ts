@@ -1,12 +1,12 @@
-// Managers do not know about volumes that were created manually or left behind with options such as `o=bind`. So they record which volumes
-// a deployer has named, and the worker inspects the engine's volume before it mounts one of them.
+// A node may have a volume with options such as `o=bind` that managers know nothing about, for example one that was created manually. So
+// managers record which volumes a deployer has added to a service, and the worker refuses to mount one that has a driver or options.
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 
-/** The `plainVolumes` field for a service that gets this spec. A source stays listed as long as a rollback could restore its mount. */
+/** The `plainVolumes` field for a service that gets this spec. A volume stays listed as long as a rollback could mount it again. */
 export function plainVolumes(
   { role }: Rights,
   spec: ServiceSpec,

@@ -16,7 +16,8 @@ export function redactNames(view: StoreView, rights: Rights, text: string): stri
   const { stacks } = rights
   if (stacks === undefined) return text
   return text.replace(NAME, (whole, kind: string | undefined, word: string) => {
-    // A plain word is a name only after a kind such as "service", because a service may be named `node` or `failed`.
+    // A word of only letters or only digits counts as a name only after "service", "network" and so on. Otherwise a hidden service named
+    // `node` or `failed` would have that word removed from every text.
     const isName = kind !== undefined || !/^([A-Za-z]+|\d+)$/.test(word)
     const found = [...withId(view, word), ...(isName ? withName(view, word) : [])]
     const isOfRemovedService =

@@ -33,7 +33,7 @@ import {
 } from './hidden-values.ts'
 import { shownOrderText, withoutValues } from './shown-texts.ts'
 
-/** A rule may depend only on those rights that `copiesFor` reads, because the copies are cached by them. */
+/** How each kind is redacted. A function may depend only on the rights that `copiesFor` checks, because those select the cache. */
 const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], rights: Rights) => ObjectsByKind[K] } = {
   cluster,
   node,
@@ -67,7 +67,7 @@ export function redacted<T extends StoreObject>(object: T, rights: Rights): T {
   return copy as T
 }
 
-/** A caller who sees the environment may also read logs, so three caches are enough. */
+/** The cache of redacted copies for these rights. Three caches are enough, because whoever sees the environment may also read logs. */
 function copiesFor(rights: Rights): Copies {
   if (seesEnvironment(rights)) return COPIES.environment
   return may(rights, 'logs') ? COPIES.logs : COPIES.neither

@@ -51,7 +51,7 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   const again = `"swarmctl context export ${name}" on a manager makes a new one`
   const cluster = view.cluster()
   const user = userNamed(view, name)
-  // Before the cluster supports roles, a revocation removes the user and `user create` does not exist, so this advice would be wrong.
+  // Advise `user create` only if the cluster supports roles. Before that, the command is unavailable and every revocation removes the user.
   if (!user && hasFeature(cluster, 'rbac')) {
     throw forbidden(
       'revoked',
@@ -72,7 +72,7 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   }
 }
 
-/** @param rule for the audit log */
+/** @param rule the name of the violated rule, which the audit log records */
 export function forbidden(rule: string, message: string): CodedError {
   return new CodedError('FORBIDDEN', message, { details: { rule } })
 }

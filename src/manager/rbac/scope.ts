@@ -17,7 +17,7 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   cluster: () => true,
   node: () => true,
   service: isLabelled,
-  // A task belongs to its service's current stack. After the service is removed, the task's own labels decide.
+  // A task belongs to its service's current stack. After the service is removed, the task's copy of the service's labels decides.
   task: ({ serviceId, serviceLabels }, rights, view) =>
     sees(rights, (view.get('service', serviceId)?.spec.Labels ?? serviceLabels)[STACK_LABEL]),
   network: seesNetwork,

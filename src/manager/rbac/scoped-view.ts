@@ -48,7 +48,7 @@ export function wholeView(view: StoreView): StoreView {
   return view instanceof ScopedView ? view.whole : view
 }
 
-/** The `scopedView` for the caller of a `visibleView`. */
+/** Turns a caller's unredacted view for writing (`visibleView`) into the same caller's redacted view for reading (`scopedView`). */
 export function readingView(view: StoreView): StoreView {
   return view instanceof ScopedView ? scopedView(view, view.rights) : view
 }

@@ -1,4 +1,5 @@
-// Hides values in a finished plan. The plan itself uses the stored objects, or every hidden value would show as a change.
+// Hides the values that a restricted caller must not read in a finished stack plan. The plan has to be computed from the unredacted objects
+// first, because otherwise every hidden value would show as a change.
 
 import type { PlannedAction } from '../../api/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'

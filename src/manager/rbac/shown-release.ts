@@ -17,7 +17,8 @@ export function withShownReasons(view: StoreView, rights: Rights, release: Relea
   const copies = seesEnvironment(rights) ? COPIES.with : COPIES.without
   const copy = copies.get(release) ?? withoutQuotedValues(view, rights, release)
   copies.set(release, copy)
-  // Names are redacted on each call, because the store decides which are hidden. Many steps have the same reason, so do each text once.
+  // Redacted names are not cached across calls, because the store's current state decides which names are hidden. Within a call, each
+  // distinct text is redacted once, because many steps have the same reason.
   const redactedTexts = new Map<string, string>()
   return withReasons(copy, (text) => {
     const shown = redactedTexts.get(text) ?? redactNames(view, rights, text)

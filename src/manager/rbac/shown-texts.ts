@@ -7,7 +7,7 @@ import { HIDDEN, hiddenValues, seesEnvironment } from './hidden-values.ts'
 
 /** Shorter values, such as `1` or `info`, are not redacted, because they appear in errors by coincidence. */
 const TELLING_LENGTH = 6
-/** These errors continue with a quote from the template. */
+/** Matches template errors, in which the rest of the message quotes the template and must be hidden. */
 const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
 /** A cache, because clients poll a release, and its reasons are compared with every revision of their services. */
 const VALUES = {

@@ -9,12 +9,12 @@ import { isRecord, specsEqual } from '../../api/spec-equality.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
-/** What an update can change. Without `registryAuth`, the login stays. */
+/** The parts of a service that an update can change. If `registryAuth` is absent, the stored registry login stays. */
 export type Deployed = Pick<Service, 'spec'> & Partial<Pick<Service, 'registryAuth'>>
 
 export interface Update {
   readonly kind: 'scale or restart' | 'roll back' | 'deploy'
-  /** the paths of the changed fields that make it a deployment */
+  /** for the kind `deploy`: the paths of the changed fields */
   readonly fields: readonly string[]
 }
 
@@ -42,7 +42,10 @@ export function isSameSpec(a: ServiceSpec, b: ServiceSpec): boolean {
   return a === b || (specsEqual(a, b) && specsEqual(exact(a), exact(b)))
 }
 
-/** Keeps the stored order of mounts, which `service update` sorts. Otherwise scaling, and the next deployment, would replace all tasks. */
+/**
+ * If the update only scales or restarts the service, restores the stored order of mounts and ulimits, which `service update` sorts.
+ * Otherwise the new order would replace all tasks, now and again at the next deployment.
+ */
 export function withStoredOrder(current: Service, spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task, Mode } = current.spec
   const { Mounts, Ulimits } = task?.ContainerSpec ?? {}

@@ -31,8 +31,8 @@ export function certificateState(cluster: Cluster, { root, until }: UserCertific
 }
 
 /**
- * Creates or replaces a user. Below level 9, a user without a certificate ceases to exist.
- * @param id for a new object
+ * Creates or replaces a user. Below feature level 9, storing a user without a certificate removes the user.
+ * @param id the id for the user's object, if one has to be created
  */
 export function storeUser(
   view: StoreView,

@@ -110,8 +110,8 @@ export const encodeLegacyService = encodedOnce((stored: Service) =>
 // ---- tasks ----
 
 /**
- * If a task keeps failing, its restart delay becomes longer than the configured one. The error field then shows the
- * time of the next start, because `service ps` has no column for it. The same goes for a start from the copy of a volume.
+ * The task's `Err` field. `service ps` has no other column for notices, so a task without an error shows them here: the time of its next
+ * start if repeated failures delay it, a port that it does not listen on, or that it has started from the copy of a volume.
  */
 function withError(task: Task): { readonly Err?: string } {
   const waits = task.status.error === '' && task.desiredState === 'ready'
@@ -121,7 +121,7 @@ function withError(task: Task): { readonly Err?: string } {
   return error === '' ? {} : { Err: error }
 }
 
-/** Without the task's networks. */
+/** A task in Docker's format, without its `NetworksAttachments`. */
 export function taskJson(stored: Task): TaskJson {
   const { status } = stored
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
@@ -279,7 +279,7 @@ export function encodeNode(stored: Node, observation: ManagerObservation): strin
 
 // ---- secrets and configs ----
 
-/** without the payload, which the API never shows */
+/** Encodes a secret without its payload, which the API never shows. */
 export const encodeSecret = encodedOnce((stored: Secret) => {
   const { Data: _never, ...spec } = stored.spec
   return { ...head(stored), Spec: { ...spec, Labels: spec.Labels ?? {} } }

@@ -12,8 +12,9 @@ import { isLive } from '../tasks/slots.ts'
 import type { VolumePlacement } from './volume-placement.ts'
 
 /**
- * Whether the successor needs something that only its predecessor's end frees: an address in a full network, or resources that it swaps
- * with the waiting successors of other slots. Reads all nodes and services if the scheduler has found no node for the task.
+ * Whether the successor can be prepared only after its predecessor has ended: either it needs the predecessor's address in a full network,
+ * or it fits on a node only when the predecessors of several waiting tasks stop. The second check is expensive, because it reads all nodes
+ * and services; it runs only if the scheduler has found no node for the task.
  */
 export function needsEndOfPredecessor(view: StoreView, successor: Task, volumes: VolumePlacement): boolean {
   return needsItsAddresses(view, successor) || exchangesRoom(view, successor, volumes)
@@ -37,7 +38,7 @@ function exchangesRoom(view: StoreView, successor: Task, volumes: VolumePlacemen
     predecessorsOf(view, task).length > 0
   if (!isStuck(successor)) return false
   let stuck: readonly Task[] = view.list('service').flatMap(({ id }) => view.tasksOfService(id).filter(isStuck))
-  // If a successor fits nowhere, its predecessor stays, which may leave other successors without resources. So repeat until stable.
+  // A successor that still fits nowhere keeps its predecessor running, whose resources the others then lack. So drop it and try again.
   while (stuck.length > 1 && stuck.some(({ id }) => id === successor.id)) {
     const fitting = fitWithoutPredecessors(view, stuck, volumes)
     if (fitting.length === stuck.length) return true

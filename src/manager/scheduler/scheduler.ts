@@ -44,7 +44,7 @@ import type { VolumePlacement } from './volume-placement.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
 const MAX_TASKS_PER_PASS = 200
-/** The same for tasks that are placed one by one, each of which reads all nodes of its service. */
+/** Maximum number of tasks that a pass places one by one. It is lower, because each such placement reads all nodes of the service. */
 const MAX_SINGLES_PER_PASS = 20
 /** Maximum length of the text that is stored with a task and says why other nodes were refused. */
 const MAX_REFUSED_LENGTH = 100
@@ -59,9 +59,9 @@ export class Scheduler implements Controller {
   readonly #map = new ClusterMap()
   /** by service id: the assigned tasks in unanswered proposals */
   readonly #proposed = new Map<string, Pass['proposed']>()
-  /** the same for the orchestrator's proposals */
+  /** by service id: the tasks that `withNodes` has assigned in the orchestrator's unanswered proposals */
   readonly #creating = new Map<string, Pass['proposed']>()
-  /** by service id: the names of the volumes of those assignments */
+  /** by service id: the names of the volumes that the tasks in `#proposed` mount */
   readonly #proposedNames = new Map<string, ReadonlySet<string>>()
   /** ids of services with tasks that fit on no node */
   readonly #unplaced = new Set<string>()
@@ -155,8 +155,9 @@ export class Scheduler implements Controller {
   }
 
   /**
-   * Creates pending tasks as assigned ones, which saves two writes. It does so only if the transactions change nothing else, because a
-   * stopped task would free resources, and only for tasks without volumes. Call `created` when the proposal is answered.
+   * Rewrites the orchestrator's transactions so that new tasks are created with a node, as ASSIGNED, which saves two writes. It does so
+   * only if no task has volumes and the transactions do nothing but create tasks, because stopping a task would change the free resources.
+   * Call `created` when the proposal is answered.
    */
   withNodes(
     view: StoreView,
@@ -204,7 +205,7 @@ class Pass {
    */
   unplaced: boolean | undefined
   againAtMs: number | undefined
-  /** see `Binding.places` */
+  /** `node/name` of each volume record that this pass has already changed */
   readonly #bound = new Set<string>()
   #replaced: ReadonlyMap<string, number> = new Map()
   readonly #view: StoreView
@@ -275,7 +276,11 @@ class Pass {
     return there.some(hasEnded) || (there.length > 0 && startsAfterOthers(this.#view, task))
   }
 
-  /** @param filters may differ from `shared` only on nodes that the service has used */
+  /**
+   * Places tasks with the same requirements together.
+   * @param shared the filters for the cached ranking of nodes
+   * @param filters the filters that decide; they may differ from `shared` only on nodes that the service has used
+   */
   #placeAlike(group: readonly Task[], shared: readonly SharedFilter[], filters: readonly Filter[]): void {
     const first = group[0]!
     const { nodes, tally } = this.#shortlist(first, shared, group.length)
@@ -300,7 +305,7 @@ class Pass {
     return this.#map.ranking(filters, spreadLabels(task)).shortlist(used, taskCount)
   }
 
-  /** A slot that fits nowhere else stays on its node despite disk pressure. @returns the tasks that are left */
+  /** Places tasks that fit nowhere else on their slot's current node, despite disk pressure. Returns the tasks that still have no node. */
   #placeAtHome(tasks: readonly Task[]): readonly Task[] {
     const short =
       tasks.length > 0 ? [...this.#map.nodes()].filter(({ node }) => node.description.DiskPressure?.length) : []
@@ -349,7 +354,8 @@ class Pass {
   }
 
   /**
-   * @param tally gets the counts of `nodes` too
+   * Spreads the tasks over those of `nodes` that pass the filters.
+   * @param tally counts fitting and refused nodes; the results for `nodes` are added to it
    * @returns the tasks that fit on none of the nodes
    */
   #spread(
@@ -416,7 +422,7 @@ class Pass {
     const assigned: Task = { ...task, ...chosen, ...binding.fields, ...(sharesRoom && { sharesRoom }) }
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
     const changes: Change[] = [{ kind: 'task-status', taskId: task.id, status }]
-    // If the node was already chosen and nothing else has to be stored with it, only the task's status changes.
+    // Write the whole task only if one of its fields changes. Otherwise, as for most global tasks, a version check is enough.
     if (
       task.nodeId !== assigned.nodeId ||
       sharesRoom ||
@@ -448,8 +454,8 @@ class Pass {
 }
 
 /**
- * Returns the changes that store why a task has no node and release its addresses: tasks that may wait forever must not exhaust a network.
- * In every version of swarmd, the allocator gives an assigned task the addresses that it lacks.
+ * Returns the changes for a task that gets no node: they store the reason and release the task's addresses, so that waiting tasks cannot
+ * exhaust a network. That is safe with every version of swarmd, because the allocator gives an assigned task the addresses that it lacks.
  */
 function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonly (readonly Change[])[] {
   const changes: Change[] = []
@@ -479,7 +485,10 @@ function isWaiting(task: Task): boolean {
   return task.status.state === 'pending' && isToRun(task.desiredState)
 }
 
-/** Whether the scheduler has not tried to place the task yet. A task that an older leader left waiting with its addresses counts too. */
+/**
+ * Whether the scheduler has not tried to place the task yet. A waiting task that still has addresses also counts as new: an older leader
+ * has left it so, and the next pass has to release them.
+ */
 function isNew(task: Task): boolean {
   return task.status.error === '' || hasAddresses(task)
 }

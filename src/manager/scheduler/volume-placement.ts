@@ -7,9 +7,9 @@ import type { Filter } from '../placement/filters.ts'
 import type { Change, StoreView } from '../store/types.ts'
 
 export interface VolumePlacement {
-  /** The mounts whose data the cluster keeps track of. A task without any is placed like every other. */
+  /** The mounts whose data the cluster keeps track of. A task without such mounts is placed without regard to volumes. */
   readonly trackedMounts: (view: StoreView, slot: SlotSpec) => readonly DataMount[]
-  /** undefined if the task has no local data */
+  /** The filter that keeps the task on nodes that have its data; undefined if the task has no local data. */
   readonly volumeFilter: (view: StoreView, task: Task, others: readonly Filter[]) => VolumeFilter | undefined
   /** All filters of the task, including the volume filter. */
   readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
@@ -34,6 +34,6 @@ export interface Binding {
   readonly changes: readonly Change[]
   /** fields to store in the task */
   readonly fields: Pick<Task, 'requiredVolumes' | 'volumeNotice' | 'soleWriterOf' | 'stopAloneAfterMs'>
-  /** `node/name` of each record that `changes` writes. A second binding with one of these has to wait for the first. */
+  /** `node/name` of each volume record that `changes` writes. Another binding that writes the same record has to wait for this one. */
   readonly places: readonly string[]
 }

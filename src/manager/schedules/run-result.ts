@@ -15,7 +15,7 @@ import { hasEnded, isDown, isInvalidNode, isLive, mayRun, newest, type Slot, slo
 
 const MAX_REASON = 300
 
-/** undefined while a task is still running, or while the orchestrator still has to create one */
+/** How the job's current run has ended; undefined while a task is still running or the orchestrator still has to create one. */
 export function runResult(view: StoreView, stored: Service): RunEnd | undefined {
   const service = asJob(stored)
   const isIdle = service.jobStatus?.isIdle === true
@@ -39,7 +39,7 @@ export function hasWorkingTask(view: StoreView, { id }: Service): boolean {
   return view.tasksOfService(id).some(works)
 }
 
-/** The run that a deployment has started, which has no record; undefined if there is none. */
+/** Describes the current run if a deployment has started it, in which case it is not in the job's history yet. Otherwise undefined. */
 export function deployedRun(view: StoreView, service: Service): JobRun | undefined {
   const { jobStatus } = service
   if (!jobStatus || jobStatus.isIdle || currentRun(service)) return undefined
@@ -62,7 +62,7 @@ function lacksTasks(view: StoreView, { spec }: Service, slots: readonly Slot[]):
   if (!isGlobal(spec)) return slots.length < jobSize(spec).totalCompletions
   const constraints = constraintsOf(spec.TaskTemplate?.Placement?.Constraints)
   const served = new Set(slots.filter((slot) => !isVacated(slot)).map(({ nodeId }) => nodeId))
-  // A node that has not yet reported to a new leader counts too.
+  // A node whose state is unknown, as after an election, still needs its task. Only down, drained and paused nodes do not.
   return view
     .list('node')
     .filter((node) => !isInvalidNode(node) && node.spec.Availability !== 'pause')

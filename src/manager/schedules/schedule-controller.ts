@@ -26,7 +26,7 @@ const CLOCK_CHECK_MS = 30_000
 const REPORT_MS = 5_000
 
 interface Times extends Pick<ReconcileContext, 'nowMs' | 'steadySinceMs'> {
-  /** No run times out before this time, because it may have ended in time while the cluster had no leader. */
+  /** When the run's nodes will have reported to this leader. The run cannot time out earlier, because it may already have ended. */
   readonly reportedMs: number
 }
 
@@ -35,7 +35,10 @@ export class ScheduleController implements Controller {
   readonly #clockCheckMs: number
   /** ids of the services that wait for the end of a run */
   readonly #waiting = new Set<string>()
-  /** For runs that began under an earlier leader: by when their nodes will have reported. Infinity while a node has not reconnected. */
+  /**
+   * By service id, for runs that began under an earlier leader: the time by which their nodes will have reported to this leader. It is
+   * Infinity while one of these nodes has not reconnected.
+   */
   readonly #reportedMs = new Map<string, number>()
 
   constructor(clockCheckMs = CLOCK_CHECK_MS) {
@@ -101,7 +104,7 @@ export class ScheduleController implements Controller {
   }
 }
 
-/** undefined while the job is paused */
+/** When the job's next run is due; undefined while the job is paused. */
 export function nextRunMs({ schedule: state }: Service, schedule: Schedule, nowMs: number): number | undefined {
   return state?.pausedBy === undefined ? nextDueMs(schedule, Math.max(nowMs, state?.settledMs ?? 0)) : undefined
 }
@@ -124,8 +127,8 @@ function decided(view: StoreView, service: Service, schedule: Schedule | undefin
 }
 
 /**
- * When the cluster stops reading the labels of swarm-cronjob, a service stays an idle job until its next update. As an ordinary service it
- * would start at once.
+ * Handles a job whose schedule no longer applies, because the cluster has stopped reading swarm-cronjob's labels. The service stays an idle
+ * job until its next update, because as an ordinary service it would start at once.
  */
 function switchedOff(service: Service): Service {
   return service.schedule?.key
@@ -134,8 +137,9 @@ function switchedOff(service: Service): Service {
 }
 
 /**
- * A new schedule starts when it was stored, so it has no earlier runs to catch up on.
- * @throws {CodedError} INVALID_ARGUMENT for a schedule that was stored before the cluster read its label
+ * Records a new or changed schedule in the service's state. The schedule counts from the time when it was stored, so earlier due times are
+ * not caught up on.
+ * @throws {CodedError} INVALID_ARGUMENT for an invalid schedule that was stored before the cluster began to read its label
  */
 function withKey(view: StoreView, service: Service, schedule: Schedule, nowMs: number): Service {
   const key = `${schedule.zone} ${schedule.expression.text}`

@@ -23,7 +23,7 @@ export function withoutClaimsOf(view: StoreView, services: readonly Service[]): 
   })
 }
 
-/** `add` makes a new object part of the returned view. Lists have the new ones at their end. */
+/** Returns a view of the store, and a function `add` that makes a new object appear in that view. Lists end with the added objects. */
 export function withNewObjects(view: StoreView): { readonly view: StoreView; add(object: StackObject): void } {
   const added = new Map<string, StoreObject>()
   const byName = new Map<string, StoreObject>()

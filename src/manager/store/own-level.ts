@@ -2,7 +2,7 @@
 
 import { LEVELS } from '../../api/feature-levels.ts'
 
-/** Test builds define another level. */
+/** Test builds define this constant to simulate a swarmd of another feature level. */
 declare const SWARMCTL_FEATURE_LEVEL: number | undefined
 /** The highest feature level that this build supports. */
 export const OWN_FEATURE_LEVEL: number =

@@ -3,15 +3,15 @@
 
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
-/** Timers cannot be shorter, and if commits are faster than this, batching gains nothing. */
+/** After a commit that took less than this, the next entry does not wait: timers cannot be shorter, and batching would gain nothing. */
 const MIN_WAIT_MS = 1
-/** One slow commit must not delay the next entry by just as long. */
+/** The longest wait, so that one slow commit does not delay the next entry by just as long. */
 const MAX_WAIT_MS = 25
 
 export interface CommittedEntry {
   /** number of clients' writes in the entry */
   readonly answered: number
-  /** number of clients' writes that came too late for it */
+  /** number of clients' writes that arrived too late for the entry, and wait for the next one */
   readonly queued: number
   readonly commitMs: number
 }
@@ -31,7 +31,10 @@ export class ReturningClients {
     return this.#timer !== undefined
   }
 
-  /** Waits at most as long as the commit took, which is what a separate entry for those clients would cost. A single client never waits. */
+  /**
+   * Starts to wait for the clients of a committed entry to write again. The wait lasts at most as long as the commit took, which is what a
+   * separate entry for those clients would cost. There is no wait if only one client is writing.
+   */
   expect({ answered, queued, commitMs }: CommittedEntry): void {
     if (answered === 0 || answered + queued < 2 || commitMs < MIN_WAIT_MS) return
     this.#stop()
@@ -42,7 +45,7 @@ export class ReturningClients {
     })
   }
 
-  /** Any client's write counts, because the proposer does not know who sends it. */
+  /** Call this for each write of a client. It counts as one of the awaited clients, because the proposer cannot tell who has sent it. */
   arrived(): void {
     if (this.areAwaited && --this.#missing === 0) this.#stop()
   }

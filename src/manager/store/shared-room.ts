@@ -1,6 +1,6 @@
-// The store's checks of an assignment when tasks share their slot's resources (`Task.sharesRoom`). Reservation sums and claims cannot
-// express this, because they count each task separately. Without such tasks, the result is the same as with sums and claims, and so the
-// same as on an older manager.
+// Checks whether a task fits on a node when it takes over the resources of its slot's previous task (`Task.sharesRoom`). The store's sums
+// of reservations and its port claims cannot decide that, because they count each task separately. If no task shares resources, the results
+// equal those of the sums and claims, so managers of an older version decide the same.
 
 import { hostPortClaims } from '../../api/kinds/claims.ts'
 import { occupiesNode } from '../../api/object-facts.ts'

@@ -12,7 +12,7 @@ import type { Change, Proposer, StoreView, Transaction } from './types.ts'
 
 export interface SizeLimit {
   readonly key: 'payloads' | 'store'
-  /** the subject of a sentence, in the plural */
+  /** what the limit covers, as a plural noun for messages */
   readonly what: string
   readonly kinds: readonly ObjectKind[]
   readonly maxBytes: number
@@ -38,11 +38,11 @@ export const SIZE_LIMITS: readonly SizeLimit[] = [
   },
 ]
 
-/** Other kinds are small and limited in number, or are needed to operate a full cluster. */
+/** The kinds whose growth can be refused. The others are small and limited in number, or are needed to operate a cluster that is full. */
 const REFUSABLE: ReadonlySet<ObjectKind> = new Set(['secret', 'config', 'service', 'revision', 'network'])
 /** An update that grows by at most this much is always accepted, such as a new image, a label or one more replica. */
 const SMALL_UPDATE_BYTES = 4096
-/** A service may ask for far more replicas than will ever get a task, so only this many count in advance. */
+/** The expected size of a service counts at most this many tasks, because it may ask for far more replicas than will ever be created. */
 const EXPECTED_TASKS_MAX = 10_000
 
 export function usedBytes(view: StoreView, { kinds }: SizeLimit): number {

@@ -79,8 +79,8 @@ interface Row<T> extends Identified {
 }
 
 /**
- * All objects of a kind. Moving 150,000 references for each new object would take longer than the rest of a write, so new and deleted ids
- * are collected, and merged into the sorted rows together. A new version of an object only changes its row.
+ * All objects of a kind, sorted by id. Inserting each new object into a sorted array of 150,000 would take longer than the rest of a write.
+ * So new and deleted ids are collected, and merged into the array in batches. A new version of an object only changes its row.
  */
 export class ObjectTable<T extends Identified> {
   readonly #byId = new Map<string, Row<T>>()

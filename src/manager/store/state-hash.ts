@@ -33,7 +33,7 @@ export class StateHash {
     this.#hashes.delete(object)
   }
 
-  /** For an object that contributes only a number to the hash. Add the negated number when it is removed. */
+  /** Adds a number to the hash, for objects that are represented only by their version. To remove it, add the negated number. */
   add(number: number): void {
     this.#sum += BigInt(number)
   }

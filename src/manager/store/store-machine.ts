@@ -16,8 +16,8 @@ export const CHECKPOINT_INTERVAL = 1000
 const CHECKPOINTS_KEPT = 16
 
 /**
- * Objects are hashed as late as possible, because a new task changes several times within seconds. Each entry can hash this many objects
- * more than it changes, so this many per entry until the next checkpoint may stay unhashed.
+ * Objects are hashed as late as possible, because a new task changes several times within seconds. Each entry has time to hash this many
+ * objects besides those that it changes. So the backlog may be this number times the entries left until the next checkpoint.
  */
 const SPARE_HASHES = 100
 
@@ -25,8 +25,8 @@ const SPARE_HASHES = 100
 const MAX_UNHASHED = 300
 
 /**
- * Maximum number of objects in a chunk of a snapshot. A chunk is encoded without a pause, which takes about 10 ms. Each needs a sync and
- * a turn of the event loop, and a busy leader has few turns.
+ * Maximum number of objects in a chunk of a snapshot. Encoding a chunk blocks the event loop for about 10 ms. Smaller chunks would slow
+ * snapshots down, because each chunk needs a sync and a turn of the event loop, and a busy leader has few turns.
  */
 const OBJECTS_PER_CHUNK = 300
 /** A manager that loads a snapshot lets other work run after so many objects. */

@@ -25,9 +25,9 @@ const AUDIT_BYTES = MAX_RECORD_BYTES + 700
 /** Maximum number of entries that are being committed at the same time. It is high enough to keep the disk and the network busy. */
 const MAX_IN_FLIGHT = 8
 /**
- * The same limit for entries that have room for more transactions. Each entry costs every manager an encryption, a sync
- * and messages, which is several times the work for a small transaction. So under load, few large entries are faster,
- * although a write may wait for the commit before its own.
+ * An entry that is not full is proposed only while fewer entries than this are being committed. Each entry costs every manager an
+ * encryption, a sync and messages, which is several times the work for a small transaction. So under load, few large entries are faster,
+ * although a write may have to wait for the previous commit.
  */
 const MAX_IN_FLIGHT_UNFILLED = 1
 const MAX_QUEUED = 10_000
@@ -49,7 +49,7 @@ export interface ProposerMetrics {
 interface Waiting {
   readonly startMs: number
   readonly changes: number
-  /** a request, or a step of a release: the transactions that have an audit record */
+  /** true if the transaction has an audit record, which means that it comes from a client's request or from a step of a release */
   readonly isOfClient: boolean
   readonly format: number
   readonly bytes: Uint8Array
@@ -61,7 +61,7 @@ export interface StoreProposerOptions {
   /** Raft's `propose`; resolves with the results of applying the entry on this manager */
   readonly propose: (data: Uint8Array) => Promise<readonly TransactionResult[]>
   readonly takeCheckpoint: () => Checkpoint | undefined
-  /** read for the cluster's feature level */
+  /** returns the cluster object, from which the proposer reads the feature level */
   readonly cluster: () => Cluster | undefined
   readonly clock: Clock
 }
@@ -98,7 +98,7 @@ export class StoreProposer implements Proposer {
   propose(transaction: Transaction): Promise<number> {
     // The audit record does not count against the limits, so that adding it never makes a transaction too large.
     const records = auditRecordOf(transaction) ? 1 : 0
-    // The check of the caller's user does not count either.
+    // A leading version check of the calling user, which authorization adds, does not count against the limit of changes either.
     const [first] = transaction
     const changes = transaction.length - records - (first?.kind === 'check' && first.objectKind === 'user' ? 1 : 0)
     if (changes > MAX_CHANGES_PER_ENTRY) {

@@ -20,7 +20,7 @@ export class StoreState {
   /** by the key of a claim: the id of the object that holds it */
   readonly claims = new Map<string, string>()
   readonly reservations = new Reservations()
-  /** the holders are ids of networks */
+  /** the subnets of all networks, each with its network's id */
   readonly subnets = new CidrTree<string>()
   readonly hash = new StateHash()
   readonly sizeBytes = forEachKind(() => 0) as Record<ObjectKind, number>
@@ -57,7 +57,7 @@ export class StoreState {
     this.tables[object.kind].delete(object.id)
   }
 
-  /** Returns the object with equal parts shared with its old version, or with another task of the same spec, to save memory. */
+  /** Saves memory: returns a copy of a task that reuses the equal fields of its old version, or of another task with the same spec. */
   sharing(object: StoreObject, old?: StoreObject): StoreObject {
     if (object.kind !== 'task') return object
     const isSibling = ({ specVersion }: Task): boolean => specVersion === object.specVersion
@@ -65,7 +65,10 @@ export class StoreState {
     return model ? withPartsOf(model, object) : object
   }
 
-  /** Leaves unchanged groups and claims in place, because replacing an entry of a large map is cheaper than deleting and adding it. */
+  /**
+   * Takes the object out of the indexes, the size and the hash. Groups and claims that its next version keeps are left in place, because
+   * replacing an entry of a large map is cheaper than deleting and adding it.
+   */
   #release(object: StoreObject, keptGroups: readonly string[], keptClaims: readonly Claim[]): void {
     const kind = kindOf(object)
     this.sizeBytes[object.kind] -= objectBytes(object)
@@ -96,7 +99,7 @@ function withPartsOf<T extends object>(model: T, object: T): T {
   return copy
 }
 
-/** Unlike for `isDeepStrictEqual`, the order of fields matters. */
+/** Whether both values encode to the same bytes. Unlike with `isDeepStrictEqual`, the order of fields matters. */
 function hasSameEncoding(a: unknown, b: unknown): boolean {
   if (a === b) return true
   if (Array.isArray(a))

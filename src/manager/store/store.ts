@@ -363,7 +363,7 @@ export class Store implements StoreView {
     for (const claim of claimed) {
       const holderId = this.#state.claims.get(claim.key)
       if (holderId !== undefined && holderId !== next.id) {
-        // The holder may be of another kind only for addresses, which both services and tasks claim.
+        // A claim's holder normally has the same kind as `next`. The exception is addresses, which both services and tasks claim.
         const holder = this.get(next.kind, holderId) ?? this.get('service', holderId) ?? this.get('task', holderId)!
         const message = `${claim.what} is already in use by ${holder.kind} '${nameOf(holder)}' (${holder.id})`
         return { code: claim.code, message, objectKind: next.kind, id: next.id }

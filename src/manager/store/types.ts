@@ -69,7 +69,7 @@ export interface StoreEvent {
   readonly old: StoreObject | undefined
   /** the object after the change; undefined for `remove` */
   readonly new: StoreObject | undefined
-  /** from the audit record of the same transaction; undefined for the managers' own changes and for snapshots */
+  /** the user who made the change, from the transaction's audit record; undefined for the managers' own changes and for snapshots */
   readonly user?: string
 }
 
@@ -86,7 +86,10 @@ export interface StoreView {
   count(kind: ObjectKind): number
   /** approximate size of all objects of the kind in a backup, including those that the view hides */
   sizeBytes(kind: ObjectKind): number
-  /** The node's version since which its spec is unchanged. Managers may differ, because none knows of versions before its snapshot. */
+  /**
+   * The oldest version of the node that had its current spec. The result may differ between managers, because a manager knows no versions
+   * from before the snapshot that it has loaded.
+   */
   specUnchangedSince(node: ObjectsByKind['node']): number
   /** finds an object by its unique name; case matters only for users and stacks */
   byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined
@@ -109,7 +112,7 @@ export interface StoreView {
   /** sorted by number */
   releasesOf(stack: string): readonly ObjectsByKind['release'][]
   revisionsOf(stack: string): readonly ObjectsByKind['revision'][]
-  /** services whose current or previous spec mounts a volume of this name, then those that name any volume by a template */
+  /** services whose current or previous spec mounts a volume of this name, followed by all services with a template in a volume's name */
   servicesThatMayMount(volumeName: string): readonly ObjectsByKind['service'][]
   /** services that ask for this published port or have it, in any mode */
   servicesWithPort(protocol: string, publishedPort: number): readonly ObjectsByKind['service'][]

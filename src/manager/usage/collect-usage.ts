@@ -68,7 +68,7 @@ function reportOf(bytes: Uint8Array): UsageReport | string {
 
 const MALFORMED = 'its answer is malformed'
 
-/** @throws {TypeError} if a part is absent */
+/** Whether all values of a node's report have the right type. Throws a TypeError if one of its lists or objects is missing. */
 function isReport({ tasks, history, problem, disks = [] }: UsageReport): boolean {
   const isAmount = (value: unknown): boolean => Number.isFinite(value) && (value as number) >= 0
   const areValues = (values: UsageValues): boolean => USAGE_FIELDS.every((name) => isAmount(values[name]))

@@ -13,20 +13,20 @@ import type { StoreView } from '../store/types.ts'
 
 export interface UsageRequest {
   readonly by: UsageGroup
-  /** names, ids or their beginnings; empty: all */
+  /** the services to include, by name, id or id prefix; empty means all services */
   readonly services: readonly string[]
-  /** '' for all */
+  /** the stack to include; empty means all stacks */
   readonly stack: string
   readonly node: string
-  /** at most the span of the coarsest history tier; undefined: no history */
+  /** how far back the history reaches, at most the longest span in USAGE_TIERS; undefined if no history is wanted */
   readonly sinceMs: number | undefined
 }
 
 export interface UsagePlan {
   readonly query: UsageQuery
-  /** the services that count */
+  /** the services that pass the request's filters, whose usage is added up */
   readonly services: readonly Service[]
-  /** the services that get a row even without usage */
+  /** the services that get a row in the answer even if no node reports usage for them */
   readonly listed: readonly Service[]
   /** the nodes that pass the filter */
   readonly nodes: readonly Node[]
@@ -54,10 +54,11 @@ export function usagePlan(view: StoreView, rights: Rights, request: UsageRequest
   const occupied = new Set(
     services.flatMap(({ id }) => view.tasksOfService(id).filter(occupiesNode)).map(({ nodeId }) => nodeId),
   )
-  // A node keeps the history of a service for longer than the store keeps its tasks.
+  // For a history, ask nodes without tasks too: a node remembers a service's usage for longer than the store keeps the tasks.
   const mayHaveHistory = ({ downSince }: Node): boolean =>
     sinceMs !== undefined && by !== 'task' && !(parseTime(downSince) < nowMs - sinceMs)
-  // Callers limited to stacks do not see removed services: a node knows only a task's first stack, which the service may have left.
+  // A caller who is limited to some stacks gets no history of removed services. A node knows only the stack in which a task started, and
+  // the service may have moved to a hidden stack since.
   const hasRemoved = sinceMs !== undefined && !isNamed && rights.stacks === undefined
   const existing = all.filter((service) => !counts(service)).map(({ id }) => id)
   const machine = by === 'node' && request.node !== '' ? nodes[0] : undefined

@@ -174,7 +174,7 @@ function usageSeries(parts: readonly HistoryRow[], { nowMs, stepMs, steps }: Usa
       }
       return sum === null ? null : rounded(name, sum)
     })
-  // Weight each node's mean by its time, because a service that has moved ran on each node for only part of the period.
+  // Weight each node's mean by how long the tasks ran there: a service that has moved ran on each node for only part of the period.
   const livedMs = Math.max(1, ...parts.map((part) => part.livedMs))
   return {
     StartMs: (Math.floor(nowMs / stepMs) - steps + 1) * stepMs,
@@ -191,7 +191,7 @@ function usageSeries(parts: readonly HistoryRow[], { nowMs, stepMs, steps }: Usa
   }
 }
 
-/** Further digits would be noise, and would make up most of the answer's size. */
+/** Rounds a usage value, because further digits would be noise and would make up most of the answer's size. */
 function rounded(name: keyof UsageColumns, value: number): number {
   return name === 'Cores' ? Math.round(value * 1e5) / 1e5 : Math.round(value)
 }

@@ -67,8 +67,8 @@ export async function updateCluster(
 }
 
 /**
- * The cluster's root after a change of the CA configuration.
- * @param version of the cluster object that the user has changed
+ * The cluster's root CA after the CA configuration in `wanted` is applied.
+ * @param version the version of the cluster object on which the user's request is based
  */
 async function rootCaAfter(
   { view, clock, random }: ControlContext,

@@ -13,7 +13,8 @@ const PLACE_WITHIN_MS = 10_000
 const MAX_FAILED_SUCCESSORS = 3
 
 export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
-  // A node that is down never reports the end of its tasks. Attachments of plain containers have no service, and stay.
+  // Stopped tasks on a node that is down do not delay the drain, because the node never reports their end. Neither do the tasks of plain
+  // containers (`docker run`), which have no service and are never moved.
   const staying = view
     .tasksOfNode(node.id)
     .filter((task) => task.serviceId !== '' && mayRun(task) && (isLive(task) || !isDown(node)))

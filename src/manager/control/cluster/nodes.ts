@@ -55,7 +55,7 @@ export async function updateNode(
 }
 
 function checkDemotion(view: StoreView, observation: ManagerObservation, node: Node): void {
-  // Managers that are already being demoted do not count.
+  // Count only the other managers that are not being demoted themselves.
   const staying = view.managers().filter((each) => each.id !== node.id && each.spec.Role === 'manager')
   if (!staying.some((each) => each.manager !== undefined)) {
     throw managerRefusal('FAILED_PRECONDITION', 'attempting to demote the last manager of the swarm')
@@ -73,7 +73,7 @@ function checkDemotion(view: StoreView, observation: ManagerObservation, node: N
  * a volume needs the node, even if that volume is already being moved away.
  */
 export async function removeNode(context: ControlContext, input: string, force: boolean): Promise<void> {
-  // If the node has more tasks than fit into one transaction, the first ones become ORPHANED before the removal.
+  // If the node has more tasks than fit into one transaction, orphan them in batches until the rest fits in with the removal.
   const { removal, view: current } = context
   const isGone = () => removal?.id !== undefined && current.get('node', removal.id) === undefined
   while (!isGone()) {

@@ -50,12 +50,12 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
   }
 }
 
-/** A change made through a machine's local socket has no user, so its event has only Docker's attributes. */
+/** The event's `user` attribute. It is left out for changes by the managers themselves or through a machine's local socket. */
 function userOf({ user }: Pick<StoreEvent, 'user'>): ClusterEvent['attributes'] {
   return !user || user.startsWith('machine:') ? {} : { user }
 }
 
-/** A release that fails and later recovers gets a second `end` event. */
+/** The `start` or `end` event of a release whose state has changed. A release that fails and later recovers gets two `end` events. */
 function releaseEvent(old: Release | undefined, next: Release): ClusterEvent | undefined {
   const { id, stack, number, cause, state, steps, meta } = next
   if (old?.state === state) return undefined

@@ -78,8 +78,8 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
 }
 
 /**
- * For each node that no other node can reach: what is wrong with the address that it announces, by node id. Other nodes then drop that
- * node's packets too, because they come from an unknown address.
+ * By node id, for nodes that no other node can reach: a text that says what is wrong with the node's announced address. A wrong address
+ * breaks both directions, because other nodes drop packets that come from an unknown address.
  */
 function addressCauses(checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
@@ -167,7 +167,10 @@ function problemOf(result: ProbeResult, { from, fromId, to, network, view, resul
   }
 }
 
-/** Advice for an MTU problem. A network's MTU option cannot be changed; without it, the network uses the smallest MTU of the nodes. */
+/**
+ * Advice for an MTU problem. If the network has an MTU option, it must be created again, because the option cannot be changed. Otherwise
+ * the network follows the smallest MTU of the nodes, so lowering one node's MTU is enough.
+ */
 function mtuHint(view: StoreView, ends: readonly string[], network: Network): string {
   if (Number(network.spec.DriverConfiguration?.Options?.[MTU_OPTION]) > 0)
     return `create the network again with a smaller ${MTU_OPTION}, or without it`

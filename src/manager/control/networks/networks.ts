@@ -156,7 +156,7 @@ export interface PruneOptions {
 export const PRUNE_FILTERS = ['until', 'label', 'label!']
 
 /**
- * Removes unused networks. The ingress network stays, because it can only be removed by name, and so do the networks of kept releases.
+ * Removes unused networks, except the ingress network and networks that a stored release still needs.
  * @returns names of the removed networks
  */
 export async function pruneNetworks(

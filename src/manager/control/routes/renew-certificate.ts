@@ -29,7 +29,7 @@ export async function renewCertificate(
     const plan = orderPlan(view.cluster()?.spec, routes, stored)
     const obstacle = plan && !plan.settings.dnsHook && proxyObstacle(view)
     if (obstacle) refuse(`nothing would answer the challenge for ${host}: ${obstacle}`)
-    // A certificate signed by the cluster is only a placeholder until ACME issues one, so it need not be renewed.
+    // If the host waits for ACME and has only the cluster's placeholder certificate, an order is already due. Keep the placeholder.
     const renewMs = plan && stored.issuer === '' ? stored.renewMs : 0
     return [
       { kind: 'update', object: { ...stored, renewMs, failure: undefined }, expectedVersion: stored.meta.version },

@@ -22,7 +22,7 @@ import { isServing } from '../../tasks/serving.ts'
 
 const MAX_LINES = 8
 
-/** The routes of the services in the view. Their state depends on all services, because those may share a host. */
+/** The routes of the services that the view shows. They are computed from the whole store, because hidden services may share a host. */
 export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[] {
   if (!isScoped(view)) return allRoutes(view, nowMs, 'in full')
   return allRoutes(wholeView(view), nowMs, 'briefly').flatMap((route) => {
@@ -51,7 +51,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
       const { service, route, steps, port, tls, problems } = entry
       const outcome = older && olderOutcome({ when: route.when, steps, tls })
       const secure = route.scheme === 'https' ? state : undefined
-      // `route ls` shows only the first problem, so lost proxies come early for a route that restricts access.
+      // If the route restricts access, the warning about proxies on down nodes is listed early: `route ls` shows only the first problem.
       const isGuarded = steps.some(keepsOut)
       const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
       return {
@@ -118,7 +118,7 @@ function lostProxies(view: StoreView): readonly string[] {
   return [`down, but a proxy there may still serve old routes without newer guards: ${someOf(names.sort(), MAX_LINES)}`]
 }
 
-/** Says where proxies support only the older route steps, as the end of a sentence; undefined if all support every step. */
+/** The end of a sentence that says where proxies lack the newer kinds of route steps; undefined if every proxy supports them. */
 function olderProxies(view: StoreView): string | undefined {
   if (!hasFeature(view.cluster(), 'routeSteps')) return 'until swarmd is upgraded on every manager'
   const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>

@@ -25,7 +25,7 @@ export function findJob(view: StoreView, input: string): Service {
   throw new CodedError('INVALID_ARGUMENT', message)
 }
 
-/** @returns the run's number. A paused job runs too. */
+/** Starts a run of the job, even if its schedule is paused, and returns the run's number. */
 export async function runJob(context: ControlContext, input: string, user: string): Promise<number> {
   const { clock, objectId: requestId } = context
   const { runs } = await changeJob(context, input, (job, view) => {

@@ -15,7 +15,7 @@ import { replicas, updateSettings } from '../../tasks/service-settings.ts'
 const DEFAULT_INTERVAL_NS = 30e9
 const DEFAULT_RETRIES = 3
 
-/** Warnings for the client to show. An update does not repeat warnings that already applied to the spec `before`. */
+/** Warnings for the client to show. For an update, warnings that already applied to the previous spec (`before`) are left out. */
 export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const said = new Set(before ? allWarnings(before) : [])
   return [
@@ -27,8 +27,9 @@ export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readon
 }
 
 /**
- * `docker stack deploy` does not send keys such as `shm_size`, so it removes the labels in which `swarmctl stack deploy` stored them.
- * Managers must not keep these labels: the request looks the same if the user has deleted `privileged` from the file.
+ * Warns if an update drops container options. `swarmctl stack deploy` stores Compose keys such as `shm_size` in labels, and `docker stack
+ * deploy` removes these labels because it does not send them. Managers cannot simply keep the labels: the request looks the same if the
+ * user has deliberately deleted a key such as `privileged` from the file.
  */
 function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
   const { Name, Labels = {} } = spec
@@ -36,7 +37,7 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
     (label) => label.startsWith(CONTAINER_LABEL_PREFIX) && Labels[label] === undefined,
   )
   if (Labels[STACK_LABEL] === undefined) {
-    // A client that sends the whole spec again, such as Terraform, may also drop a label that it does not know.
+    // Outside a stack, warn only about labels that give access to the host. Clients such as Terraform may drop them unknowingly.
     const powers = lost.filter((label) => powerfulLabel({ [label]: before?.Labels?.[label] ?? '' }))
     return powers.length === 0 ? [] : [`service ${Name} loses ${powers.join(', ')}, so its tasks are replaced`]
   }
@@ -68,7 +69,10 @@ function overlapWarning(spec: ServiceSpec): readonly string[] {
     )
 }
 
-/** Warns only when a service is scaled up from one replica, because such a service is more likely a database than a cache. */
+/**
+ * Warns that replicas on one node would write to the same volume. The warning is given only when a service is scaled up from one replica,
+ * because such a service is likely to be a database.
+ */
 function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
   if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
   return unguardedVolumes(spec)

@@ -78,7 +78,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
     const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
-    // For an admin, reordered mounts count as a change, as they do in Docker.
+    // Only an admin's request changes a service merely by reordering its mounts, as in Docker. Other callers scale in the stored order.
     const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
     requireSameMode(current, spec)
     if (spec.Name !== current.spec.Name) {

@@ -35,7 +35,7 @@ export function listTasks(view: StoreView, filters: Filters): readonly Task[] {
       (!filters.has('name') || beginsWithOne(filters, 'name', taskName(task))) &&
       hasLabels(filters, 'label', task.serviceLabels) &&
       equalsOne(filters, 'runtime', task.spec.Runtime ?? 'container') &&
-      // Compare the stored objects: redacted specs are equal even if an update has changed the environment.
+      // Compare the stored specs: a restricted caller's view hides environment values, so a change of one would go unnoticed.
       (!upToDate || isUpToDate(wholeView(view), storedObject(view, task))),
   )
 }

@@ -13,7 +13,7 @@ type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure'>
 
 export interface DeployOutcome {
   readonly outcome: ReleaseAnswer['Outcome']
-  /** empty if the outcome is `unchanged` */
+  /** the steps of the release that the deployment needs; empty if the outcome is `unchanged` */
   readonly steps: readonly ReleaseStep[]
 }
 
@@ -50,7 +50,10 @@ function leadsTo(
   return specs.every(hasSpec) && (!Prune || revisions.size === specs.length)
 }
 
-/** Whether the running release must end before the next starts, so that deploying some services does not cancel changes to others. */
+/**
+ * Whether the running release must end before a release with the steps `next` may start. It must if it is still changing services that
+ * `next` does not include, because the new release would cancel those changes.
+ */
 function mustEndFirst(
   { state, asker, steps, isDetached, rollsBackOnFailure }: Release,
   next: readonly ReleaseStep[],

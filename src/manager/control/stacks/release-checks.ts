@@ -21,8 +21,8 @@ import { checkPreStart } from './pre-start-checks.ts'
 import { planStackDeployment } from './stack-plan.ts'
 
 /**
+ * Validates the services of a release, and returns their specs in the form in which services store them.
  * @param view the requesting user's scoped view
- * @returns the specs in the form in which services store them
  * @throws {CodedError} with the name of the first service that is refused
  */
 export function acceptedSpecs(
@@ -73,7 +73,7 @@ export function requireRestorable(view: StoreView, release: Release): void {
         `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
       )
     if (missing) throw refusal(`${missing} that was removed. Deploy its files again`)
-    // Services of the same stack may take over each other's ports in any order, so only other services conflict.
+    // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
       const holder = view.servicePublishing(Protocol, PublishedPort)
       if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)

@@ -99,7 +99,7 @@ function specIds(view: StoreView, stack: string): (revisionId: string) => string
   }
 }
 
-/** @param SpecID undefined: without the spec */
+/** @param SpecID the id under which the spec is shown; if undefined, the result does not include the spec */
 function serviceJson(view: StoreView, { spec }: Revision, SpecID: string | undefined): ReleaseServiceJson {
   const { Image = '', Secrets = [], Configs = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
   return {

@@ -29,7 +29,7 @@ import { withoutPruned } from './stack-plan.ts'
 import { cleanUpNow, deployRelease, type StoredRelease } from './store-release.ts'
 
 export interface Deployment extends StoredRelease {
-  /** the objects that an unchanged deployment has cleaned up; a new release cleans up only once it is live */
+  /** The unused objects that were removed because the deployment created no release. A release removes them itself once it is live. */
   readonly cleanUp?: readonly CleanedObject[]
 }
 
@@ -60,7 +60,7 @@ export async function deployWithObjects(
     if (!isRepeated) await performAll(context, writes)
     stored = await deployRelease(context, caller, stack, withIds(context.view, request))
   } catch (error) {
-    // Without a leader, nothing can be removed. The client's next attempt reuses the created objects.
+    // Undo the created objects, except after a 503: without a leader nothing can be removed, and the client's retry reuses them.
     if (error instanceof CodedError && httpStatus(error) !== 503) await removeCreated(context, writes)
     throw error
   }

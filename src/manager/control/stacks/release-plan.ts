@@ -25,7 +25,10 @@ import { deployOutcome } from './deploy-outcome.ts'
 import { checkPreStart } from './pre-start-checks.ts'
 import { naming } from './release-checks.ts'
 
-/** @param view the objects that the caller may see, not redacted */
+/**
+ * Adds to the plan what the release will do: which services wait for others, run again, or run `pre_start` steps.
+ * @param view the objects that the caller may see, not redacted
+ */
 export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack, plan: StackPlan): StackPlan {
   const { Stack: stack, Actions } = plan
   const services = releasedServices(view, stack)
@@ -49,7 +52,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
     const WaitsFor = holders(step).map(({ service }) => service)
     return {
       ...action,
-      // A label without a value is a change too, although the list of changes leaves it out.
+      // The plan's comparison overlooks an added or removed label with an empty value, but the release updates the service for it.
       ...(action.Action === 'none' && !isSame && { Action: 'update' }),
       ...(runsAgain ? { Again: 'job' } : isSame && { Again: 'retry' }),
       ...(WaitsFor.length > 0 && { WaitsFor }),
@@ -70,7 +73,10 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
   }
 }
 
-/** As in removal-order.ts: a service is removed after the others are updated, or just before a service that it would block. */
+/**
+ * Sorts the actions as releases/removal-order.ts does: a service is removed after all others are updated, or earlier, just before the first
+ * service that needs something it holds, such as a port.
+ */
 function inRemovalOrder(
   view: StoreView,
   actions: readonly PlannedAction[],
@@ -114,7 +120,7 @@ function withoutNeeded(
   const kept = wholeView(view)
     .list('release')
     .filter((release) => !expiring.has(release))
-  // The running specs are recorded as a release before they are replaced, so their objects are needed too.
+  // The running specs become a release of their own before they are replaced, so keep their networks, secrets and configs too.
   const running = view.servicesOfStack(stack).map(({ spec }) => spec)
   const needed = objectsOf(view, [...specsOfReleases(view, kept), ...running])
   return actions.filter((action) => !isCleanUp(action) || !needed.has(action.ID ?? ''))

@@ -43,7 +43,7 @@ function defaultTarget(view: StoreView, history: readonly Release[]): Release | 
   // Skip releases that differ only in scale, or repeated rollbacks would undo and redo the scaling forever.
   if (newest && undoesOnlyScale(view, history, newest)) return earlierVersion(view, history, newest)
   const good = history.filter(({ state }) => state === 'live')
-  // After a failure, the target is the last good release, even if the services have already returned to it.
+  // If the newest release is not live, the target is the last live one, even if the services have already returned to it.
   return newest?.state === 'live' ? good.findLast((one) => one !== newest && !isInPlace(view, one)) : good.at(-1)
 }
 

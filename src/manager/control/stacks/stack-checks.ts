@@ -97,7 +97,7 @@ class PublishedPorts {
     for (const port of named(this.#view.byName('service', service)?.spec)) this.#holdersOf(port).delete(service)
   }
 
-  /** Only host-mode ports can be shared, because their services can run on different nodes. */
+  /** Records the service's published ports, and throws if one is in use. Only host-mode ports can be shared, across different nodes. */
   take(service: string, spec: ServiceSpec): void {
     for (const port of named(spec)) {
       for (const mode of port.PublishMode === 'host' ? (['ingress'] as const) : (['ingress', 'host'] as const)) {

@@ -37,7 +37,8 @@ import { DirtyTasks } from '../../tasks/task-dirty.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
 
 /**
- * @param stack a stack's name, or ANY_STACK for all objects with one of the wanted names; ANY_STACK cannot be pruned
+ * Compares the wanted stack with the existing objects, and returns the actions that would deploy it.
+ * @param stack a stack's name; with ANY_STACK, wanted objects are matched by name alone, and pruning is refused
  * @throws {CodedError} for the first object without a name, or the first service that this cluster would refuse
  */
 export function planStackDeployment(view: StoreView, stack: string, wanted: WantedStack): StackPlan {
@@ -82,7 +83,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   })
   checkInWhole(view, (all) => {
     requireFreeRoutes(all, wanted, plan.Actions)
-    // Skip this for an import: it changes the cluster, for example the ingress network, between the plan and these steps.
+    // An import (ANY_STACK) skips this check, because it changes the cluster, for example the ingress network, before its steps run.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
   })
   const Warnings = labelMistakes(wanted)
@@ -94,7 +95,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   }
 }
 
-/** The view in which to check the specs of a deployment: a static address may pass from a pruned service to another one. */
+/** A view in which the services that this deployment prunes hold no ports, routes or addresses, so that others can take them over. */
 export function withoutPruned(
   view: StoreView,
   stack: string,
@@ -104,7 +105,7 @@ export function withoutPruned(
   return withoutClaimsOf(view, Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : [])
 }
 
-/** Also warns about labels that are already stored, because the Compose files still contain the mistake. */
+/** Warnings about mistakes in labels. Labels that are already stored are included, because the Compose files still have the mistake. */
 function labelMistakes({ Networks, Secrets, Configs, Services }: WantedStack): readonly string[] {
   const of = (kind: 'network' | 'secret' | 'config', objects: readonly Annotations[]): readonly string[] =>
     objects.flatMap(({ Name, Labels }) => labelWarnings(kind, Labels).map((text) => `${kind} ${Name}: ${text}`))
@@ -142,8 +143,8 @@ function requireNames({ Networks, Secrets, Configs, Services }: WantedStack): vo
 }
 
 /**
- * Refuses a service with labels that the cluster does not accept, before any object of the stack is created. Container
- * options that the service already has need no permission again.
+ * Refuses a service with labels that the cluster does not accept, before any object of the stack is created. Container options are checked
+ * only if they differ from those of the existing service.
  */
 function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   const current = view.byName('service', spec.Name ?? '')
@@ -158,7 +159,10 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   requireServiceLabelLevels(view, spec, current?.spec)
 }
 
-/** Refuses a deployment that would fail halfway on a route that is in use. Checks in the client's order: removals first. */
+/**
+ * Refuses a deployment in which a service asks for a route that another service has. The steps are checked in the order in which the client
+ * performs them, removals first.
+ */
 function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readonly PlannedAction[]): void {
   const read = routeReader(view)
   const specs = new Map(wanted.Services.map(({ Spec }) => [Spec.Name, Spec]))

@@ -35,7 +35,7 @@ import { withoutPruned } from './stack-plan.ts'
 export interface StoredRelease {
   readonly outcome: ReleaseAnswer['Outcome']
   readonly release: Release
-  /** by the names of services */
+  /** the warnings about each service, by service name */
   readonly warnings: ReadonlyMap<string, readonly string[]>
 }
 

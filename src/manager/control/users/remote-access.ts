@@ -32,8 +32,8 @@ const MIN_LIFE_MS = 60_000
 const MAX_LIFE_MS = 10 * 365 * 24 * 3_600_000
 
 /**
- * Issues a user's certificate. An unknown name becomes an admin.
- * @param addresses `tcp://host:port` at which the client reaches the API
+ * Issues a user's certificate. If no user has this name yet, one is created as an admin.
+ * @param addresses the `tcp://host:port` addresses at which the client reaches the API
  */
 export async function grantAccess(
   context: ControlContext,
@@ -80,7 +80,8 @@ export async function grantAccess(
 }
 
 /**
- * The user and their rights stay, because issuing a certificate to an unknown name would later create an admin.
+ * Revokes a user's certificate but keeps the user with their rights. If the user were removed, a later certificate for the same name would
+ * create an admin.
  * @throws {CodedError} NO_SUCH_OBJECT
  */
 export async function revokeAccess(context: ControlContext, name: string): Promise<void> {

@@ -106,7 +106,7 @@ export function userJson(view: StoreView, { name, rights, certificate, meta }: K
     Version: { Index: meta.version },
     CreatedAt: meta.createdAt,
     UpdatedAt: meta.updatedAt,
-    // An admin's role implies all stacks. If `AllStacks` were true, a client that changes only the role would grant them by accident.
+    // Show `AllStacks` as false for an admin. Otherwise a client that only lowers the role would grant all stacks by accident.
     Spec: { Name: name, ...rightsJson(rights), ...(rights.role === 'admin' && { AllStacks: false }) },
     ...(certificate && {
       Certificate: {

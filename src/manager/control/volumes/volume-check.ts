@@ -9,7 +9,10 @@ import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/volume-users.ts'
 import { isRedundant, type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
-/** Copy speed during a pause (docs/reference/performance.md). rsync reads a changed file on both nodes; a block copy only on one. */
+/**
+ * Copy speed while containers are paused (docs/reference/performance.md). rsync is slower, because it reads a changed file on both nodes; a
+ * block copy reads it on only one.
+ */
 const PAUSE_BYTES_PER_MS = { rsync: 125_000, blocks: 1_000_000 }
 
 export async function checkVolumes(context: MaintenanceContext): Promise<VolumeCheckJson> {
@@ -59,7 +62,7 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
   return { Nodes, Problems: [...ofNodes, ...ofVolumes], Pauses, Notes }
 }
 
-/** undefined if the volumes are not in use, or their node has not measured them. */
+/** Estimates how long the next copy pauses the containers; undefined if the volumes are not in use or their node has not measured them. */
 function expectedPauseMs(
   group: VolumeGroup,
   answer: Inventory | string | undefined,

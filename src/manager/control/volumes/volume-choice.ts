@@ -1,5 +1,5 @@
 // `swarmctl volume use`: a user chooses which version of a volume's data is valid. The node records the choice next to the data, so that it
-// survives a restore of the cluster. The claims are then updated as after any survey (volumes/line-step.ts).
+// survives a restore of the cluster. The leader reads it from the node's next report, and updates the slots' claims (volumes/line-step.ts).
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -70,7 +70,7 @@ function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choic
   const counterparts = partners.flatMap((partner) => {
     const found = counterpartOf(view, partner, volume)
     if (found) return choiceOf(view, found)
-    // The partner volume is missing whichever data is chosen, so do not refuse. The task then waits and shows how to proceed.
+    // If the slot's other volume is lost anyway, do not refuse the choice. The task will wait for that volume and say how to proceed.
     if (partner.presence === 'missing' || !view.get('node', partner.nodeId)) return []
     throw refused(
       view,

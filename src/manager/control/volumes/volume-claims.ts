@@ -16,14 +16,17 @@ const MAX_PATH_LENGTH = 1_024
 const HOSTNAME = /^[^\s/]{1,255}$/
 const SERVICE_NAME = /^[\w.-]{1,63}$/
 
-/** If a slot already has a claim on this name, that claim stays. @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT */
+/**
+ * Claims the volume `Name` on `Node` for each of the slots, except for slots that already claim a volume of this name.
+ * @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT
+ */
 export async function claimVolume(
   context: ControlContext,
   { Name = '', Node = '', Slots = [] }: VolumeClaimJson,
 ): Promise<void> {
   const cluster = context.view.cluster()
   requireLevel(cluster, LEVELS.lineages, 'a claim', 'FEATURE_LEVEL')
-  // Without that label, the scheduler would ignore the claim, while the importer would believe that the data is safe.
+  // On an upgraded cluster without VOLUMES_LABEL, the scheduler ignores claims. Refuse, or the importer would think the data is safe.
   if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
     throw new CodedError('FEATURE_LEVEL', `claims need the label ${VOLUMES_LABEL}=stay on an upgraded cluster`)
   const isPath = Name.startsWith('/') && Name.length <= MAX_PATH_LENGTH

@@ -1,5 +1,5 @@
-// Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume rm` and `prune`. Data is deleted
-// only if the user has named it, or if a node has just reported other data that contains all its writes.
+// Requests about volumes that the leader answers with the help of nodes: refreshing the volume records, `volume rm` and `volume prune`. A
+// volume is deleted only if the user has named it, or if a node has just reported another volume that contains all of its writes.
 
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
@@ -75,7 +75,7 @@ export async function surveyAll(
   return answers
 }
 
-/** Whether another volume, on a node that has just answered, contains all writes of this one. */
+/** Whether deleting the volume loses nothing: it is empty, or a node has just reported another volume with all of its writes. */
 export function isRedundant(volume: Volume, answers: Answers): boolean {
   const answer = answers.get(volume.nodeId)
   const own = typeof answer === 'object' ? answer.volumes.find(({ name }) => name === volume.spec.Name) : undefined
@@ -90,8 +90,9 @@ export function isRedundant(volume: Volume, answers: Answers): boolean {
 }
 
 /**
- * Whether this volume may justify deleting other data whose writes it contains. A kept copy may not: the original is the better one to
- * keep, and an older swarmd advances the copy's state number as if the copy were the original.
+ * Whether other data may be deleted because this volume contains the same writes. That is not so for an empty volume, nor for a copy that
+ * was set aside as a kept volume: the original is the better one to keep, and an older swarmd advances the copy's state number as if the
+ * copy were the original.
  */
 function canVouch({ isEmpty, name, labels }: FoundVolume): boolean {
   return !isEmpty && !(KEPT_LABEL in labels && name.endsWith(KEPT_COPY_SUFFIX))
@@ -103,7 +104,7 @@ function currentState(view: StoreView, volume: Volume): ReturnType<typeof stateO
 
 /**
  * Deletes a volume and its copies. Data on nodes that are down stays there, and so does the directory of a bind mount.
- * @param force also if a service returns to the volume, if its node is down, or if it is kept or diverged data with writes of its own
+ * @param force deletes the volume even if a service keeps its data there, its node is down, or it may have writes that no other volume has
  */
 export async function removeVolume(context: MaintenanceContext, id: string, force: boolean): Promise<void> {
   const { view } = context
@@ -137,7 +138,10 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
 }
 
-/** After a machine rejoins, its volume is briefly recorded under two nodes. Without lineages, only the equal stamps show this. */
+/**
+ * Whether a slot claims another record of the same data. After a machine rejoins the cluster, its volume is briefly recorded under both
+ * node ids. If the data has no lineage, only the equal `stamp`, a random id stored beside the data, reveals this.
+ */
 function hasClaimedTwin(view: StoreView, { id, spec, stamp }: Volume): boolean {
   return (
     stamp !== '' &&
@@ -162,7 +166,10 @@ async function deleteVolume(context: MaintenanceContext, volume: Volume, isOnNod
   })
 }
 
-/** Deletes the record and the copies of a volume. A copy that cannot be reached now gets a record of its own when its node returns. */
+/**
+ * Deletes a volume's record in the store and its copies on other nodes. A copy on a node that cannot be reached now stays, and gets a
+ * record of its own when that node returns.
+ */
 export function forgetVolume(context: MaintenanceContext, volume: Volume): Promise<void> {
   const { commands, surveyor, signal } = context
   return surveyor.dropping(async () => {
@@ -172,7 +179,7 @@ export function forgetVolume(context: MaintenanceContext, volume: Volume): Promi
         throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
       return current && [removed(current)]
     })
-    // Other data of the same line may have copies under the same id, so drop only the copies that this lineage covers.
+    // Copies with this id may also hold another branch of the data. `coveredBy` limits the deletion to copies of this volume's writes.
     const known = lineageOf(volume)
     const coveredBy = known && { ...known, state: Number.MAX_SAFE_INTEGER }
     await Promise.allSettled(
@@ -199,7 +206,7 @@ export async function pruneVolumes(context: MaintenanceContext): Promise<VolumeP
     const isOpen = contestedVolumes(view, volume.spec.Labels[KEPT_LABEL]!).length > 0
     if (isOpen || typeof answer !== 'object' || !isRedundant(volume, answers)) Spared.push(reference)
     else {
-      // Forget this volume first, or two kept volumes with the same writes would each justify deleting the other.
+      // Take the volume out of `answers`. Otherwise two volumes with the same writes would both count as redundant and be deleted.
       answers.set(volume.nodeId, { ...answer, volumes: answer.volumes.filter(({ name }) => name !== volume.spec.Name) })
       await attempt(reference, deleteVolume(context, volume, true))
     }
@@ -217,7 +224,7 @@ export async function pruneVolumes(context: MaintenanceContext): Promise<VolumeP
   return { Deleted, Errors, Spared }
 }
 
-/** Describes the copies if they can be deleted; undefined if they must stay. */
+/** If a node's copies of one volume are no longer needed, returns what is needed to delete them; undefined if they must stay. */
 function needlessCopies(
   { view, keeper }: MaintenanceContext,
   nodeId: string,

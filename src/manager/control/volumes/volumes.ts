@@ -125,7 +125,7 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
     const group = groupOf(view, findVolume(view, id))
     const [{ move }] = group
     if (!move) return undefined
-    // Stopping a recovery discards its copy, because the target may already have turned the copy into a volume.
+    // Stopping a recovery discards the copy that it restores from, because the target node may already have made a volume of it.
     const hasOtherCopy = wholeCopies(group).some(({ generation }) => generation !== move.copy?.generation)
     if (isFromCopy(move) && !hasOtherCopy && group.some((volume) => isLost(view, volume)))
       throw refused(
@@ -133,13 +133,16 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
         group,
         'its last copy would be lost. Wait until the recovery has ended, then move the volume',
       )
-    // Stopping a drain, rebalancing or recovery is reported as a problem. Stopping a move that a user started is not.
+    // With a reason, the stopped move is reported as a problem of the volume. A move that a user has started needs no such report.
     const reason = move.cause === 'user' ? undefined : 'a user has stopped it'
     return abandonMove(view, group, move, reason, context.clock.wallMs())
   })
 }
 
-/** Asks for a fresh copy. @param node empty: on all nodes that have a copy and are up, or else on the best node */
+/**
+ * Asks for a fresh copy of the volume.
+ * @param node the target node; if empty, all reachable nodes that already have a copy, or else the most suitable node
+ */
 export async function copyVolume(context: ControlContext, id: string, node: string): Promise<void> {
   await proposeCurrent(context, (view) => {
     const group = idleGroup(view, id, 'copy')
@@ -212,7 +215,7 @@ export function volumeRenderer(
       }),
       ...(WrittenAt && { WrittenAt }),
       ...(rivals && { DivergedFrom: rivals }),
-      // Hide the old problem during a retry: `volume move` would take it for a failure of the current move.
+      // While a failed move is retried, hide the earlier problem: `volume move` would take it for a failure of the current attempt.
       ...(problem &&
         !isRetry(volume) && {
           Problem: {
@@ -233,7 +236,10 @@ function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: st
   return { Warning: `${tunnel} does not work, so clients may not reach the volume's tasks there` }
 }
 
-/** Hides claims of services that no longer exist, unless there are no others. They stay stored in case the service name returns. */
+/**
+ * The slots that claim the volume, without those of removed services unless no others are left. The claims of a removed service stay stored
+ * in case a service of that name is created again.
+ */
 function shownSlots(view: StoreView, { slots }: Volume): Volume['slots'] {
   const live = slots.filter(({ service }) => view.byName('service', service))
   return live.length > 0 ? live : slots

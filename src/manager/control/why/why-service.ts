@@ -104,7 +104,7 @@ function nowText(service: Service, tasks: readonly Task[], slots: readonly Evalu
   return `${running} running of ${wanted}${update}`
 }
 
-/** Volumes with something to report come first. */
+/** The lines about the service's volumes. Volumes with more to report come first, because only the first few are shown. */
 function volumes(view: StoreView, { spec }: Service, nowMs: number): readonly string[] {
   const lines = view.volumesOfService(spec.Name ?? '').map((volume) => volumeLines(view, volume, nowMs))
   return lines
@@ -143,7 +143,7 @@ function restarting(view: StoreView, slots: readonly EvaluatedSlot[]): readonly 
   return few(restarted, ({ task }) => `${slotName(view, task)} is being restarted: ${task.origin?.detail ?? ''}`)
 }
 
-/** A failure needs no advice once a later task serves. */
+/** Advice about the failures in these slots. A failure is left out if a newer task of its slot is serving. */
 function hints(slots: readonly EvaluatedSlot[]): ReadonlySet<string> {
   const open = slots.filter(({ serving, ended }) => ended && (!serving || isOlder(serving, ended)))
   return new Set(open.flatMap(({ ended }) => failureHint(ended) ?? []))
@@ -207,7 +207,7 @@ function trafficText({ status, awaitedPorts = [] }: Task): string {
 // What `swarmctl why` adds for a job: its schedule, its last run and its next one.
 
 export interface JobAccount {
-  /** shown instead of the task count between two runs */
+  /** between two runs: the text that is shown instead of the number of running tasks */
   readonly now?: string | undefined
   readonly because: readonly string[]
   readonly waits: readonly WhyWaitJson[]

@@ -21,7 +21,7 @@ export function needsMap(view: StoreView, subject: WhySubject): boolean {
   return subject.kind === 'service' && view.tasksOfService(subject.id).some(awaitsNode)
 }
 
-/** @param map of all nodes in the whole store, if `needsMap` returns true */
+/** @param map the scheduler's map of all nodes, built from the whole store; required only if `needsMap` returns true */
 export function why(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   const answer = explanation(view, subject, map, options)
   const events = [...changeEvents(view, subject, options.limit), ...answer.History]
@@ -57,7 +57,7 @@ function changeEvents(view: StoreView, subject: WhySubject, limit: number): read
     .list('audit')
     .filter(({ topic, json }) => topic !== 'refusal' && topic !== 'read' && json.includes(mention))
     .filter(({ meta }) => subject.kind !== 'task' || meta.createdAt <= subject.meta.createdAt)
-  // A task shows only the last change before its creation.
+  // For a task, show only the last change of its service before the task was created.
   const newest = records.sort(compareRecords).slice(subject.kind === 'task' ? -1 : -limit)
   return newest.flatMap(({ json }) => {
     const record = JSON.parse(json) as AuditRecord

@@ -105,7 +105,7 @@ function labelViolations(labels: Labels, { stack }: Scope): readonly Violation[]
     .map(([name, detail]) => ({ rule: 'label', does: `gives its containers the label ${name}`, detail }))
 }
 
-/** An unknown id passes here, because the API refuses it later. */
+/** Allows only secrets or configs of the same stack, or those with an exception. An unknown id passes, because the API refuses it later. */
 function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => readonly Violation[] {
   return (id, { view, stack, exceptions }) => {
     const spec = view.get(kind, id)?.spec

@@ -9,7 +9,7 @@ import type { Scope, Violation } from './violation.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 
-/** volume-rules.ts checks the names of volumes. */
+/** The rules for the fields of a mount. `Source` is checked separately: for volumes, in volume-rules.ts. */
 const MOUNT: Fields<MountSpec> = {
   Type: (type) =>
     ['bind', 'volume', 'tmpfs'].includes(type) ? [] : [{ rule: 'bind-mount', does: `has a mount of type ${type}` }],

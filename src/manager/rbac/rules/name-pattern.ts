@@ -9,7 +9,7 @@ export interface NamePattern {
   readonly suffix: string
   /** true: `prefix` is the only expansion */
   readonly isFixed: boolean
-  /** Both methods may return true when unsure. */
+  /** Whether the template can expand to `name`. Like `overlaps`, it may return true when it is unsure. */
   matches(name: string): boolean
   overlaps(other: NamePattern): boolean
 }
@@ -18,7 +18,7 @@ const SERVICE_NAME = /\{\{ *\.Service\.Name *\}\}/g
 const TASK_NAME = /\{\{ *\.Task\.Name *\}\}/g
 const VARYING = /\{\{ *\.(?:Task\.(?:Slot|ID)|Node\.(?:ID|Hostname)|Service\.ID) *\}\}/
 
-/** undefined if the text could expand to any name. */
+/** The pattern of all names that the template `text` can expand to; undefined if it could expand to any name. */
 export function namePattern(text: string, { Name = '' }: ServiceSpec): NamePattern | undefined {
   const parts = text
     .replace(SERVICE_NAME, () => Name)

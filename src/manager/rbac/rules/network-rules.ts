@@ -18,7 +18,7 @@ export const ATTACHMENT: Fields<NetworkAttachmentConfig> = {
   DriverOpts: only('network-option', 'gives options to a network driver'),
 }
 
-/** An unknown network passes here, because the API refuses it later. */
+/** Checks whether the service may join the network `target`. An unknown network passes, because the API refuses it later. */
 function targetViolations(target: string, scope: Scope): readonly Violation[] {
   const network = scope.view.get('network', target)
   if (!network)
@@ -91,7 +91,7 @@ function namesKnownTo(clients: readonly Service[], shared: Network, { view, stac
   for (const [id, stacks] of stacksOn) {
     for (const { spec } of view.servicesUsingNetwork(id)) {
       if (stackIn(spec) === stack) continue
-      // The name server prefers a service of the client's own stack, so such a name cannot be shadowed.
+      // A short name cannot be shadowed on a network where all clients are of the name's own stack: the name server prefers that stack.
       const isSafe = (name: string): boolean =>
         id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
       const Aliases = attachmentsOf(spec).flatMap((one) => (one.Target === id && one.Aliases) || [])

@@ -40,7 +40,7 @@ const NETWORK: Fields<NetworkSpec> = {
   Scope: ANY,
 }
 
-/** A template reads only the secrets and configs of the task that mounts it, and those are checked. */
+/** Templating is allowed: a template can read only the secrets and configs of the task that mounts it, and those are checked. */
 const CONFIG: Fields<ConfigSpec> = {
   Name: ANY,
   Labels: ANY,
@@ -73,7 +73,10 @@ function subnetViolations(text: string): readonly Violation[] {
   return [{ rule: 'network-option', does: `has the subnet ${text}, which is public or wider than a /16 (IPv6: /48)` }]
 }
 
-/** Routes and the cluster's ACME settings use the newest version of a name, whichever stack has created it. */
+/**
+ * Refuses a secret or config that would count as a new version of one outside the stack. Routes and the cluster's ACME settings use the
+ * newest version of a name, whichever stack has created it.
+ */
 function versionViolations(
   kind: 'secret' | 'config',
   { Name = '', Labels = {} }: SecretSpec,

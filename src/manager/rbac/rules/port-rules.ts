@@ -8,7 +8,8 @@ import { stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
 export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
-  // Include mode and addresses, so that a deployer cannot open on all addresses a port that an admin has published on 127.0.0.1.
+  // With the mode and addresses in `detail`, changing them is a new violation. So a deployer cannot widen a port that an admin has
+  // published only on 127.0.0.1.
   return (EndpointSpec?.Ports ?? []).flatMap((port) =>
     numberViolations(port, scope).map((violation) => ({
       ...violation,

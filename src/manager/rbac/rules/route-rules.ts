@@ -18,10 +18,10 @@ import { ownsName, stackIn } from './stack-names.ts'
 import { traefikNameViolations } from './traefik-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
-/** Routers for other protocols, and servers that are not the service's tasks. */
+/** Matches Traefik labels that a deployer may not set: those for other protocols, and those that send requests to an arbitrary URL. */
 const BEYOND_ROUTES = /^traefik\.(tcp|udp|tls|frontend)\.|\.loadbalancer\.server\.url$/i
 const TRAEFIK = /^\s*traefik\./i
-/** Limits the servers that routes may call, because each is looked up among all services, which blocks the leader. */
+/** Maximum number of auth and error-page servers that a service's routes may name. Looking up each one blocks the leader. */
 const MAX_PEERS = 100
 
 /** A cache, because parsing the labels of all other services is most of the work. */
@@ -113,7 +113,10 @@ function hostViolations(
   })
 }
 
-/** Also checks the name without the stack prefix, because a route falls back to it once the stack's own object is gone. */
+/**
+ * Refuses routes that name a secret or config outside the stack. Each name is checked with and without the stack's prefix, because a route
+ * falls back to the name without it once the stack's own object is gone.
+ */
 function objectViolations(
   routes: readonly Route[],
   spec: ServiceSpec,
@@ -135,7 +138,10 @@ function objectViolations(
   })
 }
 
-/** How the route uses the object, so that a deployer cannot turn a config that an admin has named as a CA into a public page. */
+/**
+ * How the route uses the secret or config `name`. A changed use counts as a new violation, so that a deployer cannot, for example, serve a
+ * config as a public page that an admin has named as a CA.
+ */
 function roleOf({ host, steps, options }: Route, name: string): unknown {
   const inSteps = steps.flatMap((step) => ('name' in step && step.name === name ? [step.kind] : []))
   return [host, inSteps, Object.entries(options).filter(([, value]) => value === name)]
@@ -152,7 +158,10 @@ function peersIn(steps: readonly RouteStep[]): readonly PeerStep[] {
   return [...new Map(all.map((step) => [JSON.stringify(step), step])).values()]
 }
 
-/** The proxy reaches every service, bypasses address allowlists and shows the answer to the client, so limit what it may call. */
+/**
+ * Limits which servers a route may call for forward auth or error pages. Otherwise a deployer could read from any service, because the
+ * proxy reaches them all, bypasses their address allowlists, and shows the answer to the client.
+ */
 function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, scope: Scope): readonly Violation[] {
   const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
@@ -200,7 +209,7 @@ function middlewaresUsed(labels: Labels = {}): readonly string[] {
     .flatMap(([, list]) => list.split(',').map((item) => referenced(item.trim())))
 }
 
-/** Refuses a name that would make another stack's route call this service instead of its auth server, which it names by an alias. */
+/** Refuses a service whose name or alias would make another stack's route call this service instead of the intended auth server. */
 function impostorViolations(spec: ServiceSpec, { services, routes }: Outside): readonly Violation[] {
   const all = [...services, { spec }]
   const isMistaken = ({ peer }: PeerStep, user: Service): boolean => {

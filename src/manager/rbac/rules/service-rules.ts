@@ -38,7 +38,7 @@ const TASK: Fields<TaskSpec> = {
   NetworkAttachmentSpec: only('privileges', 'attaches a container of its node'),
   Resources: { Limits: { ...RESOURCES, Pids: ANY }, Reservations: RESOURCES, SwapBytes: ANY, MemorySwappiness: ANY },
   RestartPolicy: { Condition: ANY, Delay: ANY, MaxAttempts: ANY, Window: ANY },
-  // Constraints are allowed: forbidding them would not keep tasks off managers, because the scheduler uses every active node.
+  // Any constraint is allowed. Forbidding constraints would not keep a deployer's tasks off managers, where they may be placed anyway.
   Placement: {
     Constraints: ANY,
     Preferences: { Spread: { SpreadDescriptor: ANY } },

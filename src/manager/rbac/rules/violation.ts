@@ -8,8 +8,9 @@ import type { StoreView } from '../../store/types.ts'
 import { NO_EXCEPTIONS } from '../exceptions.ts'
 
 /**
- * What a deployer may do with a service in which an admin has violated the rule. `locks`: the service's programs reach beyond the stack, so
- * the deployer may neither change it nor run commands in it. `stays`: the deployer may change the rest of the service.
+ * For each rule: what a deployer may still do with a service that an admin has configured against the rule. With `locks`, the service's
+ * programs reach beyond the stack, so the deployer may neither change the service nor run commands in it. With `stays`, the admin's setting
+ * may stay, and the deployer may change the rest of the service.
  */
 const RULES = {
   stack: 'locks',
@@ -39,7 +40,7 @@ export interface Violation {
   readonly rule: Rule
   /** What the object does, as in "binds /srv". It never names an object of another stack that the spec does not name. */
   readonly does: string
-  /** Further values that are not in `does`. Changing them counts as a new violation. */
+  /** Values that matter for the violation but are not in `does`. If they change, the violation counts as a new one. */
   readonly detail?: unknown
   /** the flag of `swarmctl stack allow` that would permit it */
   readonly flag?: string | undefined
@@ -80,8 +81,8 @@ export function violationKey({ rule, does, detail }: Violation): string {
 }
 
 /**
- * The refusal has the rule and the object's kind and name in its details.
- * @param options.subject default: the object, as in "service shop_web"
+ * The FORBIDDEN error for a violation. Its details contain the rule and the object's kind and name.
+ * @param options.subject how the message names the object; by default by kind and name, as in "service shop_web"
  * @param options.consequence what the caller therefore may not do, if that is not the violation itself
  */
 export function forbidden(
