@@ -3,7 +3,9 @@
 import { isIP } from 'node:net'
 import { deviceWith, type HostAddress } from '../overlay/kernel/host-survey.ts'
 
-/** The network device that had the address when the node first saw the address. */
+/**
+ * Where one of the node's IP addresses was configured when the node first saw it: the network device, and that device's other addresses.
+ */
 export interface AddressPlace {
   readonly device: string
   /** The device's other addresses at that time. */
@@ -12,15 +14,16 @@ export interface AddressPlace {
 
 export type AddressStatus =
   | { readonly kind: 'here'; readonly place: AddressPlace }
-  /** This machine has never had the address, so it belongs to a NAT. */
+  /** This machine has never had the address, so the address is taken to be that of a NAT in front of the machine. */
   | { readonly kind: 'elsewhere' }
   | { readonly kind: 'replaced'; readonly by: string }
   | { readonly kind: 'gone'; readonly device: string }
 
 /**
- * Only a single new address of the same family on the same device replaces an address. Another device may lead to a network on which the
- * cluster's traffic must not travel, and an address that was there before may only be the first one that returns after a boot.
- * @param place undefined: the node has never seen the address on this machine
+ * Decides whether this machine still has `address`, and if not, whether another address has replaced it. A replacement must be the only new
+ * address of the same IP family on the same device. Addresses of other devices do not count, because they may be on a network that must not
+ * carry the cluster's traffic. The device's older addresses do not count, because after a boot they may just be up first.
+ * @param place where the node has seen the address before; undefined if it has never seen the address on this machine
  */
 export function addressStatusOf(
   address: string,

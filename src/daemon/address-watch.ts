@@ -61,7 +61,7 @@ export class AddressWatch {
     }
   }
 
-  /** undefined: the machine's addresses cannot be read. */
+  /** Compares the node's addresses with those that the machine has now. Returns undefined if the machine's addresses cannot be read. */
   async look(): Promise<AddressNews | undefined> {
     const { listenAddress, advertiseAddress, dataPathAddress } = this.#options.membership
     const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...SURVEY_ARGS])])

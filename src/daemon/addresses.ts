@@ -78,7 +78,10 @@ export function remoteAddress(text: string): string {
   throw invalid(`invalid remoteAddr "${text}": expected host[:port]`)
 }
 
-/** The addresses of `family` if other machines can reach one of them; otherwise those of IPv4, or else all. */
+/**
+ * Returns the addresses of `family`, if other machines can reach one of them. Otherwise returns the IPv4 addresses, or all addresses if
+ * there are no IPv4 ones.
+ */
 function preferring(family: IpFamily, addresses: readonly InterfaceAddress[]): readonly InterfaceAddress[] {
   const wanted = addresses.some((entry) => entry.family === family && !entry.isLocal) ? family : 4
   const found = addresses.filter((entry) => entry.family === wanted)
@@ -134,8 +137,8 @@ function onlyAddress(addresses: readonly InterfaceAddress[], family: IpFamily): 
 
 /**
  * Chooses a node's addresses from the flags of `docker swarm init` or `join`.
- * @param asked the flags; '' means that a flag is not given
- * @param managers `host:port` of the managers to join. Tunnels need the same IP family on all nodes, so theirs is preferred.
+ * @param asked the values of the flags; '' means that a flag is not given
+ * @param managers `host:port` of the managers to join. Their IP family is preferred, because tunnels need the same family on all nodes.
  * @throws {CodedError} INVALID_ADDRESS with Docker's text
  */
 export function chooseAddresses(

@@ -342,7 +342,10 @@ export class ClusterNode {
     }
   }
 
-  /** Creates the manager of a new cluster. Call this before `run`. @param first the cluster's first state */
+  /**
+   * Creates the manager of a new cluster. Call this before `run`.
+   * @param first the cluster's first state
+   */
   bootstrap(first: BackupState): Promise<void> {
     return this.#managerRole.bootstrap(first)
   }

@@ -1,6 +1,6 @@
 // Attaches plain containers (`docker run --network`) to the cluster's attachable networks. The agent asks the managers for an attachment,
-// and the executor creates the network on the engine. When the container is gone, `tidy` releases the attachment and its addresses.
-// Until then, it keeps the attachment's names equal to the container's, and tells the leader whether the container has stopped.
+// and the executor creates the network on the engine. While the container exists, `tidy` keeps the attachment's DNS names equal to the
+// container's names, and tells the leader whether the container has stopped. When the container is gone, `tidy` releases the attachment.
 
 import type { AttachmentRequest } from '../api/dispatcher.ts'
 import type { Network, Task } from '../api/objects.ts'
@@ -38,7 +38,7 @@ export class ContainerAttachments implements AttachmentAccess {
   readonly #options: ContainerAttachmentsOptions
   /** ids of attachments whose container is still being created */
   readonly #pending = new Set<string>()
-  /** by id of the attachment: the name that an older leader has refused */
+  /** by attachment id: the container name that an older leader has refused to record, so that it is not sent again */
   readonly #refused = new Map<string, string>()
   /** by attachment id: whether the leader has recorded the container as stopped; no entry if that is unknown */
   readonly #told = new Map<string, boolean>()
@@ -86,7 +86,7 @@ export class ContainerAttachments implements AttachmentAccess {
   }
 
   async prepareStart(containerId: string): Promise<void> {
-    // The container's program may look up its own DNS names as soon as it starts.
+    // The container's DNS names are registered before the start, because its program may look them up at once.
     this.#starting.add(containerId)
     void this.tidy()
     await this.#options.keeper?.prepare(containerId)
@@ -96,7 +96,7 @@ export class ContainerAttachments implements AttachmentAccess {
   async inUse(): Promise<ReadonlySet<string>> {
     const attachments = this.#options.agent.attachments()
     const used = await this.#containersOf(attachments)
-    // an earlier request to update the attachment may have failed
+    // An attachment whose name or state differs from its container's is updated again, because an earlier update may have failed.
     const isStale = (attachment: Task) => {
       const container = used.get(attachment.id)
       return container && this.#isStale(attachment, container)
@@ -110,7 +110,10 @@ export class ContainerAttachments implements AttachmentAccess {
     return this.#options.executor.watchDepartures(() => void this.tidy(), signal)
   }
 
-  /** Call this in each new session: containers may have changed while no manager answered, and an older leader does not record stops. */
+  /**
+   * Sends the state of all containers to the leader again. Call this in each new session: containers may have changed while no manager
+   * answered, and the previous leader may have been too old to record that a container has stopped.
+   */
   tellAgain(): void {
     this.#told.clear()
     void this.tidy()

@@ -35,7 +35,7 @@ export type RequestClient = PeerIdentity & { readonly expired?: true }
 /** `client` is undefined if the client has no certificate; only routes with access `anyone` accept such a client. */
 export interface RequestHandler {
   request(message: IncomingMessage, response: ServerResponse, client: RequestClient | undefined): void | Promise<void>
-  /** If absent, requests with the header `Upgrade` are refused. */
+  /** Serves requests with the header `Upgrade`. If a handler lacks this method, they are refused. */
   upgrade?(
     message: IncomingMessage,
     socket: Duplex,
@@ -58,7 +58,10 @@ export interface ControlPortOptions {
 /** WebSocket close code for a node that no longer has the required access; equal to SESSION_CLOSE.removed. */
 const CLOSE_FORBIDDEN = 4003
 
-/** All workers connect at once after an election. The kernel lowers this to `net.core.somaxconn`. */
+/**
+ * Length of the listen queue. It is large, because all workers connect at once after an election. The kernel lowers it to
+ * `net.core.somaxconn`.
+ */
 const BACKLOG = 65_535
 
 const bindFailures: Readonly<Record<string, string>> = {
@@ -90,7 +93,7 @@ export class ControlPort {
   readonly #acceptor: WsAcceptor
   readonly #connections = new Map<string, { readonly access: Access; readonly handler: ConnectionHandler }>()
   readonly #requests = new Map<string, Route>()
-  /** tracked from the moment they connect, because `close` must also end sockets that have not finished their handshake */
+  /** All open sockets, from the moment they connect, because `close` must also end those that have not finished their TLS handshake. */
   readonly #sockets = new Set<Socket>()
   readonly #live = new Map<string, Live>()
   readonly #clients = new WeakMap<TLSSocket, Client>()

@@ -53,7 +53,7 @@ export class EarlierState {
     const { directory, raftLog, raftKey, nodeFiles, clock, log } = this.#options
     const hasRaftLog = await this.#hasRaftLog()
     const before = await namesIn(directory)
-    // The node's files are moved first and restored last, so that after a crash no node starts without its log.
+    // `nodeFiles` are moved away first and put back last, so that a crash in between cannot let a node start without its Raft log.
     const moved = [...nodeFiles.flatMap(withCopy), ...levelPaths(raftLog), ...withCopy(raftKey)]
       .map((path) => basename(path))
       .filter((name) => before.includes(name))

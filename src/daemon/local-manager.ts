@@ -262,7 +262,10 @@ export class LocalManager {
     return this.#member.leave(signal)
   }
 
-  /** Detects a stale membership file: `--force-new-cluster` changes the Raft id, and with the old id no leader is ever elected. */
+  /**
+   * Throws if the membership file is older or newer than the Raft log. `--force-new-cluster` changes this manager's Raft id, and if the
+   * file and the log have different ids, no leader is ever elected.
+   */
   async #requireOwnLog(): Promise<void> {
     const { directory, membership, managers } = this.#options
     const { raft, nodeId } = this.manager

@@ -218,8 +218,8 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   try {
     // Metrics are served first, because /readyz shows what the steps below wait for.
     metrics = await serveMetrics(options, sampler, clock, log)
-    // A starting engine answers only when its networks exist, and some of these need swarmd's network driver. So swarmd
-    // does not wait long for the answer.
+    // swarmd waits only briefly for the engine to say whether it is in swarm mode. A starting engine answers only when its networks exist,
+    // and some of these need swarmd's network driver.
     const refused = swarmd.isMember() && refuseSwarmWhereReachable(new Engine(engineAddress, clock), log)
     if (refused) await Promise.race([refused, sleep(clock, ENGINE_ANSWER_MS)])
     await swarmd.start()

@@ -45,7 +45,7 @@ export interface ManagerRoleOptions extends Machine {
 
 const MANAGER_RETRY_MS = 1000
 const DISK_RETRY_MS = 1000
-/** The limit for one run of swarmd, because each repair leaves a copy of the state on the disk. */
+/** Maximum number of repairs of damaged Raft state until swarmd restarts, because each repair leaves a copy of the state on the disk. */
 const MAX_REPAIRS = 3
 
 export class ManagerRole {
@@ -104,7 +104,10 @@ export class ManagerRole {
     return certificateOf(this.#options.identity.value).identity.role
   }
 
-  /** Creates the manager of a new cluster. Call this before `run`. @param first the cluster's first state */
+  /**
+   * Creates the manager of a new cluster. Call this before `run`.
+   * @param first the cluster's first state
+   */
   bootstrap(first: BackupState): Promise<void> {
     return this.#prepare((local) => local.bootstrap(first))
   }
@@ -127,7 +130,8 @@ export class ManagerRole {
     while (!signal.aborted) {
       if (this.role === 'manager') await this.#runManager(signal).catch((error: unknown) => this.#repair(error, signal))
       else {
-        // This process saw no demotion, so the log is kept: the certificate file may be outdated, and the log the cluster's only copy.
+        // The certificate says `worker`, but this process has seen no demotion. So a Raft log is set aside instead of deleted: the
+        // certificate file may be outdated, and the log may be the cluster's only copy.
         if (await this.#files.hasLog()) await this.#setAside(signal)
         if (signal.aborted) return
         await this.#erase(signal)
@@ -223,7 +227,7 @@ export class ManagerRole {
     if (await this.#files.recoverKey(error)) return
     const { onChange, log } = this.#options
     const reason = errorMessage(error)
-    // A diverged state cannot be salvaged: a new cluster would apply the same log again, and stop at the same entry.
+    // A store that differs from the leader's cannot be salvaged: a new cluster would apply the same log, and stop at the same entry.
     this.#damage = { reason, canSalvage: code !== 'STATE_DIVERGED' && (await this.#files.canSalvage()) }
     log.error({ code, reason: this.damage }, 'the Raft state of this manager is damaged')
     onChange()
@@ -255,7 +259,7 @@ export class ManagerRole {
     }
   }
 
-  /** Sets the log aside and drops the Raft id too, because the log holds the votes and acknowledgements of that id. */
+  /** Sets the Raft log aside. The Raft id is dropped too, because a member must not continue without its votes and acknowledged entries. */
   async #setAside(signal: AbortSignal): Promise<void> {
     await this.#options.disk.dropReserve()
     await this.writeWithRetry(() => this.#files.setAside(), signal)

@@ -68,7 +68,7 @@ export async function startNetProcess(options: NetProcessOptions): Promise<void>
   }
 }
 
-/** See sd_booted(3). A masked unit counts too. */
+/** Whether systemd runs (checked as in sd_booted(3)) and has a unit for this swarmd-net. A masked unit counts too. */
 function hasUnit(runDirectory: string): boolean {
   return (
     resolvePath(runDirectory) === UNIT_RUN_DIRECTORY &&

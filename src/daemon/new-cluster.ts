@@ -24,7 +24,7 @@ export interface NewCluster {
 export interface NewClusterOptions {
   readonly request: InitRequest
   readonly addresses: NodeAddresses
-  /** CIDRs that this machine already reaches by its own routes; the ingress network and the nodes' own ranges avoid them */
+  /** the subnets in this machine's routing table; the ingress network and the nodes' own address ranges must not overlap them */
   readonly routes: readonly string[]
   readonly wallMs: number
   readonly random: Random

@@ -50,7 +50,7 @@ export async function openNodeFiles(files: NodeFiles, clock: Clock, log: Log): P
     return { kind: 'damaged', message: `${errorMessage(error)}. ${ADVICE}` }
   })
   if (!(await repairMirrored(recordKeyFile, clock, log)) && node.kind !== 'damaged') {
-    // Without the keys, the manager finds its Raft log unreadable, and can then get the state from the other managers.
+    // The damaged key file is set aside. The manager then finds its Raft log unreadable, and can get the state from the other managers.
     const folder = await setAside(withCopy(recordKeyFile.path), clock.wallMs())
     if (folder) log.error({ path: recordKeyFile.path, folder }, 'set aside the damaged keys of the Raft log')
   }

@@ -25,7 +25,7 @@ export interface DaemonOptions {
   readonly defaultAdvertiseAddress: string
   readonly logLevel: LogLevel
   readonly logFormat: LogFormat
-  /** undefined: metrics are not served */
+  /** where metrics are served; undefined if they are not */
   readonly metricsAddress: { readonly host: string; readonly port: number } | undefined
   /** disk space that a manager reserves; 0: none */
   readonly diskReserveBytes: number

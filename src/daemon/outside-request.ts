@@ -15,14 +15,17 @@ export interface OutsideRequest {
   readonly method: string
   readonly headers: OutgoingHttpHeaders
   readonly body: string | undefined
-  /** the only roots that may have signed the server's certificate; undefined: the usual ones */
+  /** the only root certificates to trust for this server; undefined: those that Node.js trusts by default */
   readonly ca?: string | undefined
   readonly signal: AbortSignal
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** By default, Node.js tries each address of a host except the last for only 250 ms, which can be too short for another continent. */
+/**
+ * Connection options that give each address of a host more time. Node.js moves on to the next address after only 250 ms by default, which
+ * can be too short for a server on another continent.
+ */
 const CONNECTION = { agent: false, autoSelectFamilyAttemptTimeout: 2_500 } as const
 const NEVER_PROXIED: readonly string[] = ['localhost', '127.0.0.0/8', '::1']
 

@@ -71,7 +71,10 @@ async function imageOfContainer(engine: Engine, containerId: string): Promise<re
   return found ? [asText(found.Image)] : []
 }
 
-/** A source for which the nodes read and send the image themselves. If they cannot, `relayed` sends it through the leader. */
+/**
+ * Returns an image source that makes the two nodes read and transfer the image themselves, over a direct link. If they cannot, it falls
+ * back to `relayed`, which sends the image through the leader.
+ */
 function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
   const { commands, nodeIds, signal } = route
   const name = savedName(relayed.image, relayed.name)
@@ -79,7 +82,7 @@ function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
   return {
     ...relayed,
     contents: () => {
-      // An older node does not know the command, and a listing may be too large for an answer.
+      // If the command fails, the leader reads the image itself: an older node lacks the command, and a listing may be too large to send.
       read ??= commands
         .call(nodeIds[0], { kind: 'list-image', name }, signal)
         .then((text) => listedContents(String(text), relayed.image.id), relayed.contents)

@@ -64,7 +64,8 @@ export class RaftFiles {
   }
 
   /**
-   * Restores a key that the log needs, if it was set aside. That happens when somebody puts an old key file without a checksum in place.
+   * Restores a key that the Raft log needs from the files that were set aside. A key ends up there if somebody replaces the key file by an
+   * old one without a checksum.
    * @param error why the manager has stopped
    * @returns whether the manager should start again
    */
@@ -106,8 +107,8 @@ export class RaftFiles {
   }
 
   /**
-   * Sets a damaged log aside, and puts its readable part in its place. Only a new cluster can start from that part; the member `raftId`
-   * still finds it damaged.
+   * Sets a damaged Raft log aside, and replaces it by its readable part. Only a new cluster can start from that part: the manager with the
+   * old `raftId` still treats the log as damaged.
    * @throws {CodedError} FAILED_PRECONDITION if no snapshot is intact; nothing is changed then
    */
   async salvage(raftId: string): Promise<void> {
@@ -139,7 +140,8 @@ export class RaftFiles {
 
   async #whyNoKey(): Promise<string> {
     const [newest] = await findSetAside(withCopy(this.#key.path))
-    // A key that was set aside alone was damaged. A key that was set aside with a log is only the copy for that log.
+    // If the key file was set aside without a Raft log, it was damaged. If a log lies beside it, it is just the copy that belongs to that
+    // log.
     const wasDamaged = newest !== undefined && !existsSync(raftDirectory(dirname(newest)))
     return wasDamaged ? `is not usable: a damaged one was set aside in ${dirname(newest)}` : 'is missing'
   }

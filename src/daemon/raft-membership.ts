@@ -47,7 +47,8 @@ export function serveMembers(port: ControlPort, manager: Manager): () => void {
           if (message.url === `${PREFIX}add`) await manager.addMember(member)
           else if (message.url === `${PREFIX}leave`) await manager.releaseMember(member)
           else {
-            // Confirms the quorum first, because a manager with damaged state takes the answer as proof that the others have a majority.
+            // The leader confirms its quorum first, because a manager with damaged state takes this answer as proof that the others have a
+            // majority.
             await manager.raft.readIndex()
             await manager.refreshMember(member)
           }

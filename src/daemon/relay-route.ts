@@ -12,9 +12,9 @@ import type { Clock } from '../lib/time/clock.ts'
 import { spliced } from '../worker/streams/node-stream.ts'
 import type { ControlPort } from './control-port.ts'
 
-/** shorter than a worker's timeout, so that the worker learns the reason */
+/** Time limit for connecting to the other manager. It is shorter than the worker's own timeout, so that the worker learns the reason. */
 const CONNECT_MS = 1_500
-/** twice as many as the streams that a node serves */
+/** Maximum number of relayed connections for one node: twice the number of node streams that a node serves. */
 const MAX_RELAYS_PER_NODE = 256
 const SWITCHED = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n'
 

@@ -12,19 +12,19 @@ import { volumeHolds } from '../manager/volumes/retirement.ts'
 import type { ControlPort } from './control-port.ts'
 
 const PATH = '/retirement'
-/** long enough for an election */
+/** Time limit for a manager's answer; long enough for an election. */
 const ANSWER_MS = 5_000
-/** 1 KiB for each volume at the maximum number of volumes on a node, and the same again for copies */
+/** Size limit of an answer: 1 KiB for each volume at the maximum number of volumes on a node, and the same again for copies. */
 const MAX_ANSWER_BYTES = 40 * 1024 * 1024
 
 export interface RetirementSource {
   /** Resolves when the store has every acknowledged write. */
   currentView(): Promise<StoreView>
-  /** undefined on a follower: only the leader knows the progress of a move */
+  /** The progress of volume moves; undefined on a follower, because only the leader knows it. */
   transfers(): { transferOf(volumeId: string): TransferJson | undefined } | undefined
 }
 
-/** A node gets only its own holds, not those of other nodes. */
+/** Answers a node with its holds: the volumes that still need this node. A node cannot ask about other nodes. */
 export function serveRetirement(port: ControlPort, source: RetirementSource, clock: Clock): void {
   const answer = (view: StoreView, nodeId: string) => {
     const transfers = source.transfers()
@@ -48,8 +48,9 @@ export function serveRetirement(port: ControlPort, source: RetirementSource, clo
 }
 
 /**
- * Asks all managers at once, because a manager that is switched off would use up the whole time limit.
- * @param whose with `leader`, only the answer that has the progress of moves counts
+ * Asks the managers which volumes still need this node. All are asked at once, because one that is switched off would use up the time
+ * limit.
+ * @param whose `leader` accepts only the leader's answer, which includes the progress of volume moves
  * @throws {CodedError} NO_MANAGER (retryable) if none has answered; the message says why
  */
 export async function askRetirement(

@@ -50,7 +50,7 @@ const INIT_TIMEOUT_MS = 20_000
 const UNLOCK_TIMEOUT_MS = 20_000
 const REGISTER_TIMEOUT_MS = 5000
 const RESIGN_TIMEOUT_MS = 5000
-/** the default of dockerd's --shutdown-timeout */
+/** How long swarmd waits for its node to stop; the same as the default of dockerd's --shutdown-timeout. */
 const STOP_TIMEOUT_MS = 15_000
 
 export class Swarmd {
@@ -365,7 +365,7 @@ export class Swarmd {
     const damage = this.#damage
     if (this.isMember()) await this.#removeFormerContainers(identity.nodeId)
     const earlier = await this.#earlier.setAside()
-    // Damaged files stay where they were set aside.
+    // If the earlier files were damaged, they are not deleted but stay in the folder where they were set aside.
     const retire = damage ? async () => {} : earlier.retire
     this.#damage = undefined
     try {
@@ -387,7 +387,10 @@ export class Swarmd {
     await retire()
   }
 
-  /** Stops the node and deletes its identity. @param clearDisk deletes the rest of what the node has stored */
+  /**
+   * Stops the node and deletes its identity.
+   * @param clearDisk deletes the rest of what the node has stored
+   */
   async #forget(clearDisk: () => Promise<void>): Promise<void> {
     const { node } = this
     await this.#runner.stop()
@@ -410,8 +413,9 @@ export class Swarmd {
   }
 
   /**
-   * Removes the task containers of a node whose files are damaged. Under a new id, this machine would never stop them, and they would write
-   * to the same volumes as their replacements. The stored tasks know the node's id, even if the identity is lost.
+   * Removes the task containers of a node whose files are damaged. After joining under a new node id, this machine would never stop them,
+   * and they would write to the same volumes as their replacements. If the identity file is lost, the old node id is taken from the stored
+   * tasks.
    */
   async #removeFormerContainers(newNodeId?: string): Promise<void> {
     const storage = new LevelWorkerStorage(join(this.#directory, 'worker'), this.#options)

@@ -19,7 +19,7 @@ export interface TlsFlags {
 
 /** How the API is served on TCP. */
 export type ApiTls =
-  /** `isMeant`: the user disabled TLS with --tls=false */
+  /** No TLS. `isMeant` is true if the user chose this explicitly with --tls=false. */
   | { readonly kind: 'off'; readonly isMeant: boolean }
   | { readonly kind: 'files'; readonly verify: boolean; readonly certFile: string; readonly options: TlsOptions }
   | { readonly kind: 'cluster'; readonly verify: boolean }

@@ -4,7 +4,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { limitHeapGrowth } from './heap-growth.ts'
 
-/** Only numeric thresholds that V8 reads again at each use, so that it is safe to change them at run time. */
+/** The V8 flags to set. All are numeric thresholds that V8 reads again at each use, so it is safe to change them at run time. */
 const FLAGS = [
   '--invocation-count-for-maglev=100',
   '--minimum-invocations-after-ic-update=30',

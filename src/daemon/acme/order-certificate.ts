@@ -77,7 +77,7 @@ export async function orderCertificate(request: OrderRequest, clock: Clock, sign
   return client.getCertificate(order)
 }
 
-/** Creates the account, unless the server knows its key. */
+/** Creates the ACME account, unless the server already has an account with this key. */
 async function signIn(client: Client, { settings, externalAccount }: OrderRequest): Promise<void> {
   const { http, api } = client as unknown as Internals
   const contact = settings.email ? [`mailto:${settings.email}`] : undefined
@@ -92,7 +92,10 @@ async function signIn(client: Client, { settings, externalAccount }: OrderReques
   if (status === 200 && contact && data.contact?.[0] !== contact[0]) await client.updateAccount({ contact })
 }
 
-/** A server refuses `replaces` (RFC 9773 §5) if an earlier order has named the certificate, or it does not know it. */
+/**
+ * Creates an order that names the certificate that it replaces (`replaces`, RFC 9773 §5). The server refuses such an order if it does not
+ * know that certificate, or if an earlier order has named it. The order is then sent again without `replaces`.
+ */
 async function createOrder(client: Client, { host, replacesPem }: OrderRequest): Promise<Order> {
   const { renewalInfo } = await (client as unknown as Internals).http.getDirectory()
   const plain = { identifiers: [{ type: 'dns', value: host }] }
@@ -137,7 +140,7 @@ async function authorize({ client, request, signal, pause }: Ordering, order: Or
       await pause()
     }
   } finally {
-    // After an abort, the next leader still needs the record. A record that stays behind does no harm.
+    // The DNS record is not deleted after an abort, because the next leader still needs it. A record that stays behind does no harm.
     if (dnsHook && !signal.aborted) await runHook(dnsHook, ['cleanup', ...record], signal).catch(() => {})
   }
 }

@@ -150,7 +150,7 @@ export class ApiServer {
     this.clusterChanged()
   }
 
-  /** All rows of the request table. Only admins may send a request that has no row. */
+  /** All requests that the authorizer knows, each with the action that it requires. Only admins may send any other request. */
   get requests(): readonly RequestName[] {
     return this.#table.rows
   }
@@ -268,7 +268,7 @@ export class ApiServer {
     }
   }
 
-  /** Passes a request to its handler. Only an admin's request reaches the cluster-wide view, or reaches an engine unchanged. */
+  /** Passes a request to its handler. Only an admin's request can get the view of all nodes' containers, or go to an engine unchanged. */
   async #direct(
     authorized: AuthorizedRequest,
     request: IncomingMessage,

@@ -15,7 +15,7 @@ export class EventHub {
   readonly #cluster: StateAccess
   readonly #clock: Clock
   readonly #ofCluster = new EventFeed()
-  /** for restricted callers only, who get no events from engines */
+  /** Events of task containers, derived from the store. They are for restricted callers, who get no events from engines. */
   readonly containers: EventFeed = new EventFeed()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
   #leaderId: string | undefined

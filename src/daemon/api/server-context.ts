@@ -11,9 +11,9 @@ import type { EventHub } from './event-hub.ts'
 import type { Call } from './http/call.ts'
 import type { ManagerState } from './node-state.ts'
 
-/** `Access`: the parts of the daemon that a group of routes uses */
+/** What route handlers need. The type parameter `Access` names the parts of the daemon that a group of routes uses. */
 export interface ServerContext<Access = unknown> {
-  /** The node's state is not here: a handler gets it from its call, limited to the caller's rights. */
+  /** Access to the daemon, but not to the node's state: a handler gets that state from its `Call`, limited to the caller's rights. */
   readonly cluster: Access & Pick<StateAccess, 'readIndex'>
   readonly engine: Engine
   readonly parts: NetworkParts

@@ -85,7 +85,7 @@ async function version(server: Server, call: Call): Promise<void> {
   const own = call.rights.role === 'admin' ? await fromEngine(server, call, '/version') : {}
   if (own === undefined) return
   const { oldestMinor, newestMinor } = await server.engine.limits()
-  // Some clients read the platform from this answer, so swarmd adds its own if the engine does not run.
+  // Some clients need `Version`, `Os` and `Arch` in this answer. If the engine has not supplied them, swarmd fills in its own values.
   const platform =
     own.Version === undefined ? { Version: server.version, Os: 'linux', Arch: GO_ARCH[process.arch] } : {}
   const component = {

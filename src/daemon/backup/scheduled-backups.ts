@@ -59,7 +59,7 @@ export class ScheduledBackups {
     this.#options = options
   }
 
-  /** undefined if no backups are scheduled */
+  /** Data about this manager's backups, for metrics; undefined if no backups are scheduled. */
   get facts(): BackupFacts | undefined {
     if (!this.#isWanted) return undefined
     return { lastMs: this.#lastMs, failures: this.#failures, problem: this.#problem }

@@ -4,7 +4,7 @@ import type { PressureLimit } from './disk-level.ts'
 
 const UNITS = { '': 1, b: 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40 } as const
 
-/** A limit in percent is at most this large, because a share of a large disk can be more space than necessary. */
+/** Cap for a disk pressure limit that is given in percent, because a percentage of a large disk is more free space than necessary. */
 const SHARE_AT_MOST_BYTES = 5 * 2 ** 30
 /**
  * The smallest reserve. When a manager starts again after its disk was full, LevelDB first rewrites two logs of 4 MiB

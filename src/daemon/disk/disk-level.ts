@@ -15,7 +15,7 @@ export interface DiskSpace {
 // ---- a manager's reserve ----
 
 export interface ReserveState {
-  /** the file that reserves disk space exists */
+  /** whether the file that reserves disk space exists */
   readonly isMade: boolean
   /** the disk is low: the manager refuses writes that would make its log grow */
   readonly isLow: boolean
@@ -95,7 +95,7 @@ const PAUSE_MS = { least: 2_000, most: 20_000 } as const
 /** 1 GB a second */
 const FAST_WRITER_BYTES_PER_MS = 1e6
 
-/** The time until the next measurement: about as long as a fast writer needs to bring a disk near a limit. */
+/** The time until the disks are measured again: about as long as a fast writer would need to fill one of them almost to its limit. */
 export function measuringPauseMs(
   spaces: readonly DiskSpace[],
   limit: PressureLimit | undefined,

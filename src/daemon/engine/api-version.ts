@@ -3,13 +3,13 @@
 import { CodedError } from '../../lib/errors.ts'
 
 export const OLDEST_MINOR = 24
-/** The newest version whose requests about the cluster swarmd knows. An engine's newer versions are accepted too. */
+/** The newest API version in which swarmd knows the requests about the cluster. Newer versions are accepted if the engine supports them. */
 export const NEWEST_MINOR = 55
-/** The newest version that every released swarmd accepts. */
+/** The newest API version that every released swarmd accepts, so it is safe in requests to other nodes. */
 export const PEER_MINOR = 51
 
 export interface Target {
-  /** undefined if the path has no version */
+  /** the minor API version in the path; undefined if the path has no version */
   readonly minor: number | undefined
   /** the path without version and query, still percent-encoded */
   readonly path: string

@@ -212,7 +212,7 @@ export class Engine {
 
   /** The path with the requested API version, or with the nearest version that the engine supports. */
   async versionedPath(minor: number, path: string): Promise<string> {
-    // Another node's swarmd adapts these versions to its engine, so it need not be asked first.
+    // Another node's swarmd accepts every version up to PEER_MINOR and adapts it to its engine, so its limits need not be fetched.
     const isCommon = this.#address.kind === 'dialed' && minor <= PEER_MINOR
     const { oldestMinor, newestMinor } = isCommon ? UNKNOWN_ENGINE : await this.limits()
     const taken = Math.max(oldestMinor, Math.min(minor, newestMinor))

@@ -17,7 +17,7 @@ export interface NetworkPart {
   readonly clusterId: string
   /** used by swarmd only, and never shown to clients */
   readonly hidden: boolean
-  /** true: the part has a driver of the engine, not swarmd's */
+  /** whether the engine's network uses one of the engine's drivers instead of swarmd's */
   readonly isNodeLocal?: boolean
 }
 
@@ -90,7 +90,7 @@ export class NetworkParts {
     await this.#engine.docker().getNetwork(engineId).remove().catch(unlessRefused)
   }
 
-  /** undefined if the engine answers with an error */
+  /** Fetches the list of parts from the engine and caches it; undefined if the engine answers with an error. */
   async #read(): Promise<readonly NetworkPart[] | undefined> {
     const listed = await this.#engine.docker().listNetworks().catch(unlessRefused)
     if (!listed) return undefined

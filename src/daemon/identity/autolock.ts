@@ -63,7 +63,7 @@ export class Autolock {
       const { identityFile, recordKeys, codec } = this.#options
       if (this.isSettled(unlockKey)) return
       const before = identityFile.unlockKey
-      // The old record key was on disk without encryption, so somebody could have copied it. New records get a new key.
+      // When autolock is turned on, new Raft records get a new key: the old key was on disk unencrypted, so somebody could have copied it.
       const renewed = unlockKey !== undefined && this.#unlockKeys === 0
       const ring = renewed
         ? { current: recordKeys.newKey(), previous: [this.#ring.current, ...(this.#ring.previous ?? [])] }

@@ -3,7 +3,10 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** Searches the directory once. After that, it reads only the folders that it has found, to notice when the user removes them. */
+/**
+ * Lists the folders with unencrypted keys. The swarm directory is searched only once; later calls only check the folders found then, to
+ * notice when the user has removed them.
+ */
 export class ClearKeys {
   readonly #directory: string
   #folders: readonly string[] | undefined
@@ -34,7 +37,7 @@ function hasClearKey(name: string, path: string): boolean {
   return name.startsWith('raft.key') && /^[^{]/.test(textOf(path))
 }
 
-/** The user may be deleting the folder. */
+/** The names in a folder; empty if it cannot be read, for example because the user is deleting it. */
 function namesIn(folder: string): readonly string[] {
   try {
     return readdirSync(folder)

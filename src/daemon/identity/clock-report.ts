@@ -15,7 +15,7 @@ const TIMEOUT_MS = 3_000
 
 /** A dialer that reports this node's time to a manager when a connection fails because of a certificate's validity dates. */
 export function reportingClock(dialer: Dialer, credentials: () => TlsCredentials, clock: Clock): Dialer {
-  /** by address */
+  /** when this node last reported its time to each manager, by the manager's address */
   const reportedMs = new Map<string, number>()
   const report = (address: string): void => {
     for (const [known, atMs] of reportedMs) if (clock.nowMs() - atMs >= EVERY_MS) reportedMs.delete(known)

@@ -39,7 +39,7 @@ export class CurrentIdentity {
     return this.#parsed
   }
 
-  /** a function, because WsDialer and PeerClient need the current certificate for each new connection */
+  /** Returns the current TLS credentials. It is a function, because WsDialer and PeerClient call it for each new connection. */
   readonly credentials = (): TlsCredentials => this.#identity
 
   replace(identity: Identity): void {

@@ -21,7 +21,7 @@ export interface Membership {
   readonly advertiseAddress: string
   /** IP address for the traffic between containers; '' means the advertised address */
   readonly dataPathAddress: string
-  /** The worker's storage has a list too, which may be newer. */
+  /** The cluster's managers. The worker's storage has such a list too, which may be newer than this one. */
   readonly managers: readonly ManagerAddress[]
   /** This manager's id in the consensus group; '' on a worker. */
   readonly raftId: string
@@ -97,7 +97,7 @@ export class MembershipFile implements MirroredFile {
   }
 
   #membershipOf(value: unknown): Membership {
-    // An older version writes the checksum back as an ordinary field.
+    // `check` (the file's checksum) is dropped, because an older swarmd may have written it back as an ordinary field.
     const { format, check: _, ...fields } = (value ?? {}) as Readonly<Record<string, unknown>>
     if (typeof format === 'number' && format > FORMAT) throw ofNewerVersion('STATE_UNREADABLE', this.path)
     const { listenAddress, advertiseAddress, dataPathAddress, raftId, managers, joined } = fields

@@ -11,15 +11,15 @@ import type { Clock } from '../../lib/time/clock.ts'
 
 export interface MirroredFile {
   readonly path: string
-  /** Validates a text that has no checksum because an older version or a person wrote it. */
+  /** Whether a text without a checksum is valid. A file has no checksum if an older version or a person has written it. */
   isValid(text: string): boolean
 }
 
 interface Version {
   readonly path: string
-  /** undefined if the file is missing */
+  /** the file's contents; undefined if the file is missing */
   readonly text: string | undefined
-  /** undefined if the checksum is missing or wrong */
+  /** the serial number of the write that produced the file; undefined if the checksum is missing or wrong */
   readonly serial: number | undefined
 }
 
@@ -55,11 +55,13 @@ export async function repairMirrored(file: MirroredFile, clock: Clock, log: Log)
   if (!isForeign && newer.serial === undefined) return false
   try {
     if (isForeign) {
-      // The copy is kept aside, because the file may be an old one that somebody restored, not one that an older version just wrote.
+      // The file has no checksum, so an older swarmd has written it or somebody has restored an old file. In the second case the copy has
+      // the newer contents, so the copy is set aside before it is overwritten.
       if (copy.serial !== undefined) await setAside([copy.path], clock.wallMs())
       await writeAfter(copy.serial ?? 0, file.path, text, clock)
     } else if (newer.text !== undefined && newer.text !== other.text) {
-      // After an interrupted write, the old copy is not kept: with autolock, it may contain a key that this write has encrypted.
+      // If the last write updated the file but not its copy, the old copy is overwritten and not set aside. With autolock, it may contain
+      // in clear text a key that this write has encrypted.
       const isInterrupted = other === copy && copy.serial !== undefined && own.serial === copy.serial + 1
       const folder = isInterrupted ? undefined : await setAside([other.path], clock.wallMs())
       await writeFileDurably(other.path, newer.text, 0o600)

@@ -16,7 +16,10 @@ import { type CurrentIdentity, certificateOf, type Identity } from './identity.t
 import { identityOf } from './join-cluster.ts'
 
 const ATTEMPT_TIMEOUT_MS = 10_000
-/** `invalid` is the longest delay while the certificate is not valid, because managers refuse the node during that time. */
+/**
+ * Delays between failed renewals. While the certificate is not valid, the longest delay is `invalid` instead of `most`, because the
+ * managers refuse the node during that time.
+ */
 const BACKOFF_MS = { first: 1_000, most: 300_000, invalid: 15_000 } as const
 /** The due time is checked at this interval, because timers do not notice when the wall clock is changed. */
 const LOOK_AGAIN_MS = 4_000
@@ -92,7 +95,8 @@ export class CertificateRenewer {
         isAsked = false
         certificate = certificateOf(identity.value)
         dueMs = renewalTimeMs(certificate, random)
-        // If the clocks differ, even a new certificate may be due for renewal at once.
+        // If this node's clock differs from the manager's, even the new certificate may be due at once. The loop then pauses as after a
+        // failure.
         if (!isDue()) continue
       } catch (error) {
         if (signal.aborted) return
@@ -114,7 +118,7 @@ export class CertificateRenewer {
     const csr = createRequest({ keyPem, subject: { commonName: nodeId, organization: clusterId } })
     const current = certificateOf(identity.value)
     const ask = (): Promise<IssueReply> => this.#ask(csr, failures, signal)
-    // Falls back to another manager, because the store of a new manager may still be empty.
+    // If this node's own manager fails to issue the certificate, another one is asked, because a new manager's store may still be empty.
     const own = isValidAt(current, clock.wallMs()) ? undefined : issueHere?.(csr)?.catch(ask)
     const reply = await (own ?? ask())
     const renewed: Identity = identityOf(reply, keyPem)

@@ -18,8 +18,8 @@ interface Sampled {
 export const CONTENT_TYPE: string = Registry.PROMETHEUS_CONTENT_TYPE
 
 /**
- * Returns all metrics with their current values. A metric that does not apply to this node has only its description. Other work runs in
- * between, because a large cluster has 100,000 series.
+ * Returns all metrics with their current values. A metric that does not apply to this node has only its description. The function yields to
+ * the event loop regularly, because a large cluster has 100,000 series.
  */
 export async function renderMetrics(
   scrape: Scrape,

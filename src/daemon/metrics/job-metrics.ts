@@ -12,7 +12,7 @@ function perJob(
 ): Metric {
   return {
     ...metric,
-    // Prometheus uses the label `job` itself.
+    // The label is named `service`, because Prometheus uses the label `job` itself.
     labels: ['service', ...labels],
     read: ({ state }) =>
       (state.kind === 'manager' ? state.view.list('service') : []).flatMap((job) =>

@@ -30,9 +30,9 @@ export interface MembershipFacts {
   readonly manager:
     | {
         readonly metrics: ManagerMetrics
-        /** undefined while the manager starts and reads its Raft log */
+        /** the state of this manager's Raft node; undefined while the manager starts and reads its Raft log */
         readonly raft: RaftNodeStatus | undefined
-        /** undefined if no backups are scheduled */
+        /** data about this manager's backups; undefined if none are scheduled */
         readonly backups?: BackupFacts | undefined
       }
     | undefined
@@ -40,7 +40,7 @@ export interface MembershipFacts {
 
 export interface NodeFacts {
   readonly state: ClusterState
-  /** undefined if the machine is in no cluster */
+  /** data about this machine as a node; undefined if the machine is in no cluster */
   readonly membership: MembershipFacts | undefined
   /** how long API requests have waited until this manager's state was current */
   readonly reads: Histogram
@@ -58,6 +58,6 @@ export interface Sample extends NodeFacts {
   readonly dataPlane: Answering<DataPlaneStatistics>
   /** the last measurement, a few seconds old */
   readonly disk: DiskState
-  /** undefined if the disk does not answer */
+  /** the free and the total space; undefined if the disk does not answer in time */
   readonly diskBytes: { readonly free: number; readonly size: number } | undefined
 }

@@ -14,7 +14,7 @@ export interface SamplerOptions {
   readonly engine: Engine
   /** @throws {CodedError} if swarmd-net does not answer */
   readonly dataPlane: (kernel: boolean, signal: AbortSignal) => Promise<DataPlaneStatistics>
-  /** Brings the usage in `facts` up to date. Counters that lag by a varying time would make each rate jump. */
+  /** Updates the usage counters that `facts` returns. If they lagged by a varying time, the rates computed from them would jump. */
   readonly refreshUsage?: () => Promise<void> | undefined
   readonly dataRoot: string
   readonly disk: () => DiskState

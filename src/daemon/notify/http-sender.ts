@@ -9,7 +9,7 @@ import { VERSION } from '../../lib/version.ts'
 import type { Sender, SendResult } from '../../manager/notify/sender.ts'
 import { outsideRequest } from '../outside-request.ts'
 
-/** Testing a webhook makes two requests, and both must finish before a follower's forwarded request times out. */
+/** Time limit for one request. Testing a webhook makes two, and both must finish before a follower's forwarded request times out. */
 const TIMEOUT_MS = 8_000
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -22,7 +22,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EPROTO: 'the receiver does not speak TLS',
 }
 
-/** healthchecks.io gives these answers with the status 200. */
+/** Response bodies that mean a failure, although healthchecks.io sends them with the status 200. */
 const REFUSING_BODIES: ReadonlyMap<string, string> = new Map([
   ['OK (not found)', 'the receiver does not know this check'],
   ['OK (rate limited)', 'the receiver ignores requests that come too often'],

@@ -53,7 +53,7 @@ export async function findPlugin(
 
 /** Finds a plugin that the engine does not manage, by its socket or file. @throws {CodedError} PLUGIN_INVALID */
 export async function localPlugin(name: string, places: PluginPlaces): Promise<PluginAddress | undefined> {
-  // Other names, such as `../x`, could lead out of the folder.
+  // The name is validated first, because a name such as `../x` could lead out of the folder.
   if (NAME.test(name)) {
     for (const path of pathsOf(places.sockets, name, '.sock')) {
       if ((await stat(path).catch(() => undefined))?.isSocket()) return { url: `unix://${path}`, managed: false }

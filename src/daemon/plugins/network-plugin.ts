@@ -7,11 +7,11 @@ import { findPlugin } from './find-plugin.ts'
 
 export interface NetworkPlugin {
   readonly isGlobal: boolean
-  /** false for a plugin that Docker calls legacy */
+  /** whether the engine manages the plugin; false for what Docker calls a legacy plugin */
   readonly isManaged: boolean
 }
 
-/** undefined if there is no such plugin, or if it does not answer */
+/** Finds a network plugin and asks it for its scope; undefined if there is no such plugin, or if it does not answer. */
 export async function networkPlugin(
   name: string,
   options: Parameters<typeof findPlugin>[2],

@@ -38,7 +38,10 @@ const TASKS_MAX = 5_000
 const WORDS_MAX = 5_000
 const SLICE_MS = 8
 
-/** How the bundle shows each kind. undefined: metrics.txt only counts the objects, because they may hold keys or personal data. */
+/**
+ * How the bundle encodes each kind of object. Kinds with undefined are left out, because they may hold keys or personal data; metrics.txt
+ * only counts them.
+ */
 const ENCODERS: {
   readonly [K in ObjectKind]: ((object: ObjectsByKind[K], state: ManagerState) => string) | undefined
 } = {

@@ -9,10 +9,9 @@ import type { Attached } from '../../../worker/network/attachments.ts'
 /** Attaches plain containers (`docker run --network`, not tasks of services) to the cluster's networks. */
 export interface AttachmentAccess {
   /**
-   * Attaches a container to an attachable network. The attachment is kept without a container until `settled` or
-   * `detach` is called with its id.
-   * @throws {CodedError} NO_MANAGER; NO_SUCH_OBJECT, PERMISSION_DENIED, INVALID_PARAMETER, NO_ADDRESS with Docker's
-   *   texts
+   * Attaches a container to an attachable network. The container need not exist yet: the attachment is kept until `settled` or `detach` is
+   * called with the attachment's id.
+   * @throws {CodedError} NO_MANAGER; NO_SUCH_OBJECT, PERMISSION_DENIED, INVALID_PARAMETER, NO_ADDRESS with Docker's texts
    */
   attach(request: AttachmentRequest): Promise<Attached>
   /** Call this when the container has been created. From then on, the attachment is released when the container is removed. */
@@ -33,9 +32,9 @@ export interface AttachmentAccess {
 }
 
 export interface NetworkAccess {
-  /** undefined if this machine is in no cluster */
+  /** Attaches plain containers to the cluster's networks; undefined if this machine is in no cluster. */
   attachments(): AttachmentAccess | undefined
-  /** the records of this node's data plane; undefined outside a cluster */
+  /** The leader's records about nodes, networks and services, which this node's data plane applies; undefined outside a cluster. */
   records(): DesiredState | undefined
   /** On the leader: asks a node to test its connections to the other nodes. Rejects with the node's error, or when `signal` aborts. */
   probe(nodeId: string, request: ProbeRequest, signal: AbortSignal): Promise<ProbeAnswer>

@@ -5,10 +5,16 @@ import type { OwnData } from '../../../worker/tasks/own-data.ts'
 
 export interface RetirementAccess {
   leave(force: boolean): Promise<void>
-  /** Asks the managers which volumes need this node. @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM */
+  /**
+   * Asks the managers for this node's "holds": the volumes that still need the node.
+   * @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM
+   */
   ownHolds(): Promise<readonly HoldJson[]>
   /** Like `ownHolds`, but asks the leader, which also reports the progress of volume moves. */
   ownProgress(): Promise<readonly HoldJson[]>
-  /** This node's own estimate of the data that is still needed. @throws {CodedError} NOT_IN_SWARM */
+  /**
+   * The volumes and bind mounts on this node that services may still need, as estimated from the node's own tasks without a manager.
+   * @throws {CodedError} NOT_IN_SWARM
+   */
   ownData(): Promise<readonly OwnData[]>
 }

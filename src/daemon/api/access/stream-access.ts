@@ -13,7 +13,7 @@ export interface StreamAccess {
    * engine's RFC 3339 timestamp and a space; the API server removes the timestamp if the client did not ask for it.
    */
   taskLogs(task: Task, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
-  /** On the leader: a node's answer about its kept logs. Throws like `taskLogs`. */
+  /** On the leader: asks a node to send or delete the task logs that it keeps, and returns its answer. Throws like `taskLogs`. */
   keptLogs(nodeId: string, request: KeptLogsRequest, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** On the leader: the requests that a proxy's task has served. Throws like `taskLogs`. */
   accessLog(task: Task, query: AccessQuery, signal: AbortSignal): AsyncIterable<Uint8Array>

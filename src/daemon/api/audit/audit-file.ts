@@ -28,7 +28,7 @@ export interface AuditFileOptions {
 /** The fields of a committed line that give its record's position in the audit log. */
 interface Place extends Pick<AuditLine, 'ID' | 'Time'> {
   readonly Cluster: string
-  /** see `Cluster.history` */
+  /** the id of the cluster's history (`Cluster.history`), which changes with each restore or forced new cluster */
   readonly History?: string | undefined
   readonly Index: number
 }
@@ -49,7 +49,10 @@ export class AuditFile {
   readonly #log: Log
   readonly #mutex = new Mutex()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
-  /** Queued even while `#isBehind` is set, because the store may drop old records before it is read again. */
+  /**
+   * Committed records that wait to be written. They are queued even while `#isBehind` is set, because the store may drop old records before
+   * the missing ones are read from it.
+   */
   #committed: Audit[] = []
   /** true if the store may have records that the file lacks */
   #isBehind = true
@@ -153,13 +156,14 @@ function unwritten(
   last: Place | undefined,
 ): readonly Audit[] {
   if (last?.Cluster !== cluster.id) return records.toSorted(compareRecords)
-  // A restore may have reset the store to a state older than the file's last line. The store then reuses indexes that the file has.
+  // After a restore, the store may be older than the file's last line. New records then have Raft indexes that the file already contains,
+  // so they are recognized by their time.
   const isRewound = cluster.history?.id !== last.History && !view.get('audit', last.ID)
   const isLater = ({ meta }: Audit): boolean => parseTime(meta.createdAt) > parseTime(last.Time)
   return records.filter((record) => follows(record, last) || (isRewound && isLater(record))).sort(compareRecords)
 }
 
-/** undefined if the line is missing or damaged */
+/** Parses a line of the audit file; undefined if the line is missing or damaged. */
 function placeOf(line: string | undefined): Place | undefined {
   try {
     return line === undefined ? undefined : (JSON.parse(line) as Place)

@@ -1,12 +1,15 @@
-// Limits the number of audit records for refusals, failures and reads, which a client can cause in any number. The first of each kind is
-// recorded at once. Its repetitions are counted, and become one record when the period ends.
+// Limits the number of audit records for refusals, failures and reads, because a client can cause any number of them. Within a period, the
+// first record of each kind is stored at once. Repetitions are only counted, and become one record when the period ends.
 
 import { type AuditRecord, isRead, UNKNOWN_USER } from '../../../api/audit.ts'
 
 export const FOLD_MS = 60_000
 /** Maximum number of distinct refusals and failures of one user in a period. Any further ones are counted in a single record. */
 const MAX_REFUSALS = { user: 100, unknown: 5 } as const
-/** Bounds the memory. Beyond it, reads are recorded one by one, and refusals are counted together for each user. */
+/**
+ * Maximum number of distinct records whose repetitions are counted, to bound the memory. Beyond this number, reads are recorded one by one,
+ * and refusals are counted together for each user.
+ */
 const MAX_FOLDS = 2_000
 
 interface Fold {

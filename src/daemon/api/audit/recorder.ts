@@ -27,7 +27,10 @@ interface Waiting {
   isInFile: boolean
 }
 
-/** Refusals may fill only half of the queue, so that there is room for the records of an admin who repairs the cluster. */
+/**
+ * Maximum number of queued records. Refusals may fill only half of the queue, to leave room for the records of an admin who repairs the
+ * cluster.
+ */
 const MAX_WAITING = 1_000
 /** Pause between two commits. It limits the number of Raft entries that this node causes. */
 const PAUSE_MS = 100
@@ -110,7 +113,7 @@ export class Recorder {
     }
   }
 
-  /** undefined unless this node is a manager of a cluster that stores records */
+  /** The cluster's id; undefined unless this node is a manager and the cluster's feature level includes audit records. */
   #clusterId(): string | undefined {
     const state = this.#options.cluster.state()
     const cluster = state.kind === 'manager' ? state.view.cluster() : undefined

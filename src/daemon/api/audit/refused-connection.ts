@@ -4,7 +4,7 @@ import { type AuditRecord, UNKNOWN_USER } from '../../../api/audit.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 
-/** @returns undefined if the connection has ended for another reason */
+/** Returns the audit record for a refused client; undefined if `error` is not a refusal. */
 export function refusedConnection(error: unknown, From: string, Node: string, wallMs: number): AuditRecord | undefined {
   if (!(error instanceof CodedError) || error.code !== 'FORBIDDEN') return undefined
   const { user, rule } = error.details

@@ -17,7 +17,7 @@ const NEWLINE = 0x0a
 /** Calls must not overlap. */
 export class RotatedFile {
   readonly #options: RotatedFileOptions
-  /** A crash or a full disk may have left half a line. */
+  /** Whether the file may end in half a line, which a crash or a full disk can leave. */
   #mayBeTorn = true
 
   constructor(options: RotatedFileOptions) {

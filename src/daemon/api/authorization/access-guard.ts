@@ -191,7 +191,10 @@ export class AccessGuard implements ConnectionGuard {
     })
   }
 
-  /** Anybody can put a user's name into a certificate, so the name is trusted only if a root CA has signed it. Expiry is ignored. */
+  /**
+   * Returns the name in the certificate, but only if one of the cluster's root CAs has signed the certificate: anybody can make one with a
+   * user's name. An expired certificate counts too.
+   */
   #provenName(certificate: X509Certificate): string | undefined {
     const cluster = this.#view()?.cluster()
     if (!cluster) return undefined

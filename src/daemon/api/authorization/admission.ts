@@ -8,10 +8,13 @@ import { type ClusterState, notLeader, requireManager } from '../node-state.ts'
 
 type Request = IncomingRequest & NamedRequest
 
-/** These rights allow a ping, from which a client learns that this node is not a manager. */
+/** The rights of a user on a node that is not a manager. They allow a ping, from which the client learns that the node is no manager. */
 const NO_STACKS: Rights = { role: 'viewer', stacks: [] }
 
-/** Whether no role check is needed: the caller is always an admin, or the manager that opened the tunnel has authorized the request. */
+/**
+ * Whether the request needs no role check. Callers with a machine identity are always admins, and a request through a tunnel has been
+ * authorized by the manager that opened the tunnel.
+ */
 export function isBeyondRoles({ caller, via }: IncomingRequest): boolean {
   return via === 'tunnel' || (caller.identity.kind === 'machine' && caller.as === undefined)
 }
@@ -26,7 +29,7 @@ export function rightsFor(request: Request, state: ClusterState, wallMs: number)
     )
   }
   if (isBeyondRoles(request)) return ADMIN
-  // A former leader may not know the user yet.
+  // Only the leader checks a forwarded request, because a manager that has lost the leadership may not know a new user yet.
   if (via === 'forwarded' && !(state.kind === 'manager' && state.isLeader)) throw notLeader()
   if (state.kind !== 'manager' && caller.as !== undefined)
     throw forbidden('as', 'only managers know users: use --as on a manager')

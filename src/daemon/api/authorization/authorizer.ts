@@ -22,7 +22,10 @@ export interface AuthorizerOptions extends TrailOptions {
 
 type Entered = Omit<AuthorizedRequest, 'rights' | 'state' | 'confirm' | 'require'> & { readonly trail: Trail }
 
-/** After this wait, admins are authorized from a possibly stale store, so that they can repair a cluster without a quorum. */
+/**
+ * How long an admin's request waits for this manager's store to be up to date. After that, it is authorized from the possibly stale store,
+ * so that admins can repair a cluster that has no quorum.
+ */
 const ADMIN_WAIT_MS = 1_000
 
 export class Authorizer {
@@ -118,13 +121,19 @@ export class Authorizer {
   }
 }
 
-/** For a forwarded request, the follower has already waited for a current store. A ping needs no rights. */
+/**
+ * Whether this manager's store must be up to date before the request is authorized. A forwarded request need not wait, because the follower
+ * has waited already. A ping need not wait, because it requires no rights.
+ */
 function needsCurrentStore(request: Entered): boolean {
   const { via, name, caller } = request
   return via === 'client' && !isBeyondRoles(request) && (name.object !== 'api' || caller.as !== undefined)
 }
 
-/** A write is checked again just before it runs. Its connection is not closed, so that admins who lower their own role get the answer. */
+/**
+ * Whether the request must be watched, so that it ends when its caller loses a right. Writes for the leader are not watched: they are
+ * checked again just before they run, and admins who lower their own role must still get the answer.
+ */
 function mayOutlastRights(authorized: AuthorizedRequest): boolean {
   return !isBeyondRoles(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
 }

@@ -5,7 +5,7 @@ import { parseJson } from '../../engine/engine-json.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { readBody } from '../http/call.ts'
 
-/** @returns undefined for any other request, whose body is left unread */
+/** Returns the body if the request creates an exec. For any other request, returns undefined and leaves the body unread. */
 export async function readExecBody(
   { name, trail }: AuthorizedRequest,
   request: IncomingMessage,

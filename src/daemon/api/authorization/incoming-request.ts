@@ -21,7 +21,7 @@ export function incomingRequestOf(
 ): IncomingRequest {
   const { connection, caller, via } = origin
   const as = header(AS_HEADER)
-  // A manager that supports this header moves its value into the caller, so only an older manager passes the header on.
+  // A manager that supports `--as` passes the user on in CALLER_HEADER. So AS_HEADER from another manager means that it is too old.
   if (as !== undefined && via !== 'client') throw forbidden('as', 'the manager that you asked is too old for --as')
   const named = via === 'client' ? undefined : header(CALLER_HEADER)
   return {

@@ -5,12 +5,12 @@ import { CodedError } from '../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StateAccess } from '../access/state-access.ts'
 
-/** How long a restricted caller waits for a current store. An election takes less time. */
+/** How long a restricted caller's request waits for this manager's store to be up to date. This is longer than an election takes. */
 export const CURRENT_MS = 5_000
 
 const RETRY_MS = 50
 
-/** Whether this manager's store shows every acknowledged write within `withinMs`. */
+/** Waits until this manager's store shows every acknowledged write. Returns false if that takes longer than `withinMs`. */
 export async function isCurrent(
   cluster: Pick<StateAccess, 'readIndex'>,
   clock: Clock,

@@ -14,7 +14,7 @@ interface OpenConnectionsOptions {
   readonly clock: Clock
 }
 
-/** HTTP clients read a response only after they have sent a request, so a refused connection stays open this long. */
+/** How long a refused connection stays open, because HTTP clients read a response only after they have sent a request. */
 const REFUSAL_MS = 2_000
 
 export class OpenConnections {

@@ -116,7 +116,10 @@ export class OpenRequests {
   }
 }
 
-/** A service's labels set its stack and the role of its Docker socket. Other changes of a service are left to the periodic check. */
+/**
+ * Whether the event may change a caller's rights. For a service, only its removal and its labels count: the labels set its stack and the
+ * role of its Docker socket. The periodic check notices all other changes.
+ */
 function mayChangeRights({ objectKind, old, new: next }: StoreEvent): boolean {
   if (old?.kind === 'service') return next?.kind !== 'service' || !isDeepStrictEqual(old.spec.Labels, next.spec.Labels)
   return objectKind === 'user' || objectKind === 'stack' || objectKind === 'cluster'

@@ -4,7 +4,7 @@ import type { AuditedObject } from '../../../api/audit.ts'
 import { isRecord } from '../../../api/spec-equality.ts'
 import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 
-/** Other parameters may hold secrets: `buildargs`, or a URL with a password. */
+/** The query parameters that an audit record may contain. Others may hold secrets, such as `buildargs` or a URL with a password. */
 const KEPT_PARAMETERS: ReadonlySet<string> = new Set([
   'container',
   'force',

@@ -1,5 +1,6 @@
-// The audit records of one request. Each transaction carries its own record. A request without a transaction is recorded when it ends, if
-// it was refused, may have changed something, has returned keys or data, or has used another user's rights.
+// Creates the audit records of one request. If the request changes the store, each of its transactions carries a record. Any other request
+// is recorded when it ends, but only if it was refused, may have changed something, has returned keys or data, or has used another user's
+// rights.
 
 import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
 import { httpStatus } from '../../../api/error-status.ts'
@@ -16,7 +17,7 @@ import type { ManagerState } from '../node-state.ts'
 import { isRecorded, namedObjects, programOf, requestText } from './recorded-request.ts'
 
 export type Outcome =
-  /** `status` may be an error status from an engine or from the leader */
+  /** `answered` includes an error status that an engine or the leader has sent. */
   { readonly kind: 'answered'; readonly status: number } | { readonly kind: 'thrown'; readonly error: unknown }
 
 export interface TrailOptions {
@@ -49,8 +50,8 @@ export class Trail {
   }
 
   /**
-   * Returns the proposer for the request's handler.
-   * @param guard wraps the proposer in the checks of the caller's rights, which do not see the record
+   * Returns the proposer for the request's handler. It adds an audit record to the handler's transactions.
+   * @param guard adds the checks of the caller's rights to a proposer. These checks run before the audit record is added.
    */
   proposer({ view, proposer }: ManagerState, guard = (audited: Proposer): Proposer => audited): Proposer {
     return {
@@ -107,7 +108,7 @@ export class Trail {
       status < 400 ? this.#record() : { ...this.#record(), Outcome: isRefused ? 'refused' : 'failed', Reason }
     const id = status < 400 ? this.#ownId() : `${this.#ownId()}.end`
     const { recorder } = this.#options
-    // The manager at the other end of a tunnel commits the record.
+    // A request through a tunnel is recorded only in this node's file, because the manager that opened the tunnel commits the record.
     if (this.#request.via === 'tunnel') recorder.addToFile({ id, ...storedRecord(record) })
     else recorder.add(record, id)
   }

@@ -9,7 +9,7 @@ import { RecentMap } from '../../../lib/collections/recent-map.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 
-/** A client asks for the exit code at once, so only the execs of one outage have to be remembered. */
+/** Maximum number of broken execs to remember. It only has to cover one outage, because a client asks for the exit code at once. */
 const BROKEN_KEPT = 1024
 const EXEC_ID = /^[0-9a-f]{64}$/
 

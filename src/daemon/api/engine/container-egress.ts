@@ -1,5 +1,6 @@
-// Adds and removes a plain container's egress link. That link is on a hidden network, which also publishes the container's ports. Like
-// Docker's `docker_gwbridge`, it is added with the first overlay network that is not internal, and removed with the last.
+// Connects a plain container to the egress network, and disconnects it. This hidden network carries the container's outbound traffic and
+// its published ports. As with Docker's `docker_gwbridge`, a container is connected when it joins its first non-internal overlay network,
+// and disconnected when it leaves the last one.
 
 import type { Network } from '../../../api/objects.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
@@ -10,10 +11,17 @@ import { networkPartOf } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import type { ServerContext } from '../server-context.ts'
 
-/** What a network means for egress. `unknown`: an overlay whose record this node lacks. */
+/**
+ * What one of a container's networks means for its outbound traffic. `egress`: the hidden egress network. `open overlay`: an overlay that
+ * is not internal. `gateway`: a local network that is not internal. `closed`: an internal network. `unknown`: an overlay whose record has
+ * not reached this node.
+ */
 type Role = 'egress' | 'open overlay' | 'gateway' | 'closed' | 'unknown'
 
-/** An existing egress link is kept when the container joins a bridge network, so that open connections continue. */
+/**
+ * Decides from a container's networks whether to connect it to the egress network, or to disconnect it. An existing connection is kept when
+ * the container joins a bridge network, so that its open TCP connections continue.
+ */
 function egressChange(roles: readonly Role[]): 'add' | 'remove' | undefined {
   if (roles.includes('open overlay')) return roles.includes('egress') || roles.includes('gateway') ? undefined : 'add'
   return roles.includes('egress') && !roles.includes('unknown') ? 'remove' : undefined

@@ -10,14 +10,17 @@ import { asList, asObject, asText, type JsonObject } from '../../engine/engine-j
 export interface EngineImage extends ImageContent {
   readonly id: string
   readonly tags: readonly string[]
-  /** Whether containerd's store has the file of each layer; undefined for the classic store, and before Engine 28, which do not say. */
+  /**
+   * Whether containerd's image store has the files of all layers. undefined if the engine does not report this: with the classic image
+   * store, and before Engine 28.
+   */
   readonly isComplete: boolean | undefined
 }
 
 /** The first API version that lists an image's manifests. */
 const MANIFESTS_MINOR = 48
 
-/** undefined if the engine has no such image */
+/** Inspects an image on the engine; undefined if the engine has no such image. */
 export async function engineImage(engine: Engine, reference: string): Promise<EngineImage | undefined> {
   const image = engine.docker(undefined, MANIFESTS_MINOR).getImage(encodeURIComponent(reference))
   const found = await image.inspect({ manifests: true }).catch(unlessRefused)
@@ -31,7 +34,11 @@ export async function engineImage(engine: Engine, reference: string): Promise<En
   return { ...inspectedContent(inspected), id: asText(Id), tags: asList(RepoTags).map(asText), isComplete }
 }
 
-/** @param id the id of `wanted` on its own engine. Equal ids are not enough, because one id covers all platforms of an image. */
+/**
+ * Whether `found` is the same image as `wanted`. The layers are compared even if the ids are equal, because one id covers all platforms of
+ * an image.
+ * @param id the id that `wanted` has on the engine that it comes from
+ */
 export function isSameImage(found: EngineImage, wanted: ImageContent, id: string): boolean {
   if (found.isComplete === false || !isDeepStrictEqual(found.layers, wanted.layers)) return false
   // Engines differ in how they write a missing time.

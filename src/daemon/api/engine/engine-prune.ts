@@ -16,7 +16,7 @@ import { parsePruneTime } from './prune-time.ts'
 export async function pruneEngineNetworks({ engine, clock }: ServerContext, call: Call): Promise<EngineAnswer> {
   const filters = parseFilters(parameter(call, 'filters'))
   const isByHand = filters.has('label!')
-  // with `isByHand`, the engine removes nothing, because no network both has and lacks the label
+  // With `isByHand`, the filter asks for networks that both have and lack the label, so that the engine itself removes nothing.
   const ours = { 'label!': [NETWORK_ID_KEY], ...(isByHand && { label: [NETWORK_ID_KEY] }) }
   const query = new URLSearchParams(call.query)
   query.set('filters', JSON.stringify({ ...Object.fromEntries(filters), ...ours }))

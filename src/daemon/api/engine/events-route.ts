@@ -132,7 +132,8 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
     else await sleep(clock, Math.max(0, span.untilMs - clock.wallMs()) + ENGINE_END_MS, ended.signal)
   } finally {
     stop()
-    // The stream ends normally only at `until`. The engine's own end proves nothing, because it also ends the stream when it shuts down.
+    // The response ends normally only if the client gave `until`. In all other cases it is aborted, even if the engine ended its stream
+    // cleanly, because the engine also does that when it shuts down.
     const isWhole = span.untilMs !== undefined && (!ended.signal.aborted || incoming.complete)
     outgoing.destroy()
     if (isWhole) response.end()

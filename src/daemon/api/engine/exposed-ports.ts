@@ -24,7 +24,10 @@ export class ExposedPorts {
     this.#engine = engine
   }
 
-  /** Adds the exposed ports to a container that runs on a cluster network. @param container from /containers/json */
+  /**
+   * Adds the exposed ports to a container that runs on a cluster network.
+   * @param container from /containers/json
+   */
   async listed(container: JsonObject): Promise<JsonObject> {
     const ports = asList(container.Ports)
     const shown = new Set(ports.map(asObject).map(({ PrivatePort, Type }) => `${PrivatePort}/${asText(Type)}`))
@@ -60,7 +63,10 @@ function exposedBy(inspected: JsonObject): readonly string[] {
   return Object.keys(asObject(asObject(inspected.Config).ExposedPorts)).sort()
 }
 
-/** Adds the exposed ports to a container that runs on a cluster network. @param container from /containers/{id}/json */
+/**
+ * Adds the exposed ports to a container that runs on a cluster network.
+ * @param container from /containers/{id}/json
+ */
 export function withExposedPorts(container: JsonObject): JsonObject {
   const settings = asObject(container.NetworkSettings)
   const exposed = Object.fromEntries(exposedBy(container).map((key) => [key, null]))

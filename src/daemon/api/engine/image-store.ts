@@ -60,7 +60,10 @@ export async function saveImage(engine: Engine, name: string): Promise<Readable>
   throw new CodedError('UNKNOWN', `the engine could not export the image: ${await textOf(incoming)}`)
 }
 
-/** @returns names and ids of the loaded images @throws {CodedError} NOT_LOADED */
+/**
+ * @returns names and ids of the loaded images
+ * @throws {CodedError} NOT_LOADED
+ */
 export async function loadImage(engine: Engine, archive: Readable): Promise<readonly string[]> {
   const outgoing = engine.request({
     method: 'POST',
@@ -74,7 +77,7 @@ export async function loadImage(engine: Engine, archive: Readable): Promise<read
     (error: unknown) => sent.then(() => Promise.reject(error)),
   )
   try {
-    // After a failure, the engine or the swarmd in front of it answers without reading the rest.
+    // Both are awaited together, because after a failure the engine (or another node's swarmd) answers without reading the whole archive.
     const [names] = await Promise.all([loaded, sent])
     return names
   } catch (error) {

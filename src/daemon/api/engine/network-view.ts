@@ -33,7 +33,7 @@ const HIDDEN_LABELS: readonly string[] = [NETWORK_COUNT_LABEL, ENDPOINT_PORTS_KE
 const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'
 
 export interface NetworkNames {
-  /** by the engine's id of the network */
+  /** the cluster network that each of the engine's networks stands for, by the engine's network id */
   readonly parts: ReadonlyMap<string, NetworkPart>
   /**
    * Returns the id of the cluster network with this name, or ''. Used for networks that `parts` lacks, because the
@@ -90,7 +90,8 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
       HostConfig: {
         ...host,
         ...(isTask && isChanged && { NetworkMode: 'default' }),
-        // swarmd's name server may be first in the engine's list. The user's servers follow it, or are in an endpoint's options.
+        // `Dns` shows only the user's name servers. The engine's list may begin with swarmd's name server; the user's servers then follow
+        // it, or are stored in the driver options of one of the container's networks.
         ...(isCreatedOnCluster &&
           host.Dns !== undefined && { Dns: orNull(ownNameServers(networks, asList(host.Dns), labels)) }),
         ...(taskId !== '' && host.DnsOptions !== undefined && { DnsOptions: orNull(ownOptions(host.DnsOptions)) }),
@@ -185,8 +186,8 @@ function shownLabels(labels: JsonObject): JsonObject {
 }
 
 /**
- * Shows this node's part of a cluster network as if it were the cluster network. Workers use this, because they know only what the engine
- * knows.
+ * Shows the engine's local network for a cluster network (its "part") as if it were the cluster network itself. Workers use this, because
+ * they know only what the engine knows.
  */
 export function shownPart(local: JsonObject, part: NetworkPart): JsonObject {
   const options = asObject(local.Options)
@@ -201,7 +202,7 @@ export function shownPart(local: JsonObject, part: NetworkPart): JsonObject {
   }
 }
 
-/** @param driver the engine's driver of a part */
+/** The driver that clients see for a network that has this driver in the engine: swarmd's own driver is shown as `overlay`. */
 export function shownDriver(driver: string): string {
   return OUR_DRIVER.test(driver) ? 'overlay' : driver
 }

@@ -11,8 +11,9 @@ const MAX_HEAD_BYTES = 64 * 1024
 const BAD_GATEWAY = 502
 
 /**
- * @param body undefined if it is still on the connection and its end is unknown. It then flows at once, and only `Connection: close` keeps
- *   the engine from reading another request.
+ * Sends the request to the engine, and connects the client with the engine in both directions.
+ * @param body the request's body; undefined if it has not been read and its length is unknown. In that case the client's bytes are passed
+ *   on at once, and only the header `Connection: close` keeps the engine from reading them as another request.
  * @returns the status of the engine's response, as soon as that begins
  * @throws {CodedError} ENGINE_UNREACHABLE, CONNECTION_CLOSED
  */
@@ -35,7 +36,7 @@ export async function passRaw(engine: Engine, request: RawRequest, body: Buffer 
   const status = Number(/^HTTP\/1\.[01] (\d{3})/.exec(head)?.[1] ?? BAD_GATEWAY)
   // Without `Upgrade`, an engine accepts the takeover with a 200 response that has neither a length nor a transfer encoding.
   const hasTakenOver = status === 101 || (status === 200 && !/^(?:content-length|transfer-encoding):/im.test(head))
-  // An engine that accepts a request may answer before it has read the body.
+  // While the body is still being streamed, only an error status stops the input: a successful answer may come before the body's end.
   if (body === undefined ? status >= 300 : !hasTakenOver) dropInput(client, upstream)
   else if (body !== undefined) client.pipe(upstream)
   return status
@@ -63,7 +64,8 @@ function closeTogether(client: Duplex, upstream: Duplex): void {
     side.on('close', () => other.end(() => other.destroy()))
   }
   client.on('error', () => upstream.destroy())
-  // A socket also fails if a command exits before it has read its input. Only errors of the tunnel itself mean that output is lost.
+  // The client is told of lost output only if the tunnel to the node has failed (a CodedError). An ordinary socket error also occurs when a
+  // command exits before it has read its input.
   upstream.on('error', (error) =>
     client.destroy(error instanceof CodedError && !upstream.readableEnded ? outputLost() : undefined),
   )

@@ -108,8 +108,9 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
     const [anyPart = ''] = settings.keys()
     const modePart = [...settings.keys()].find((part) => grantedAs(granted, part)?.term === mode)
     const first = modePart ?? (settings.has(mode) ? mode : anyPart)
-    // A container's list of name servers cannot change, and swarmd's server is unreachable once the container has left the cluster's
-    // networks. So it is listed only if the container's first queries need it. The user's servers follow it, or else the engine's.
+    // swarmd's name server is put into the container's `Dns` list only if the container's first queries need it. The list can never change,
+    // and that server is unreachable once the container has left the cluster's networks. After it come the user's servers or, if there are
+    // none, the engine's default servers.
     const needsOurs = own.length === 0 && (await server.engine.limits()).newestMinor < WAITS_FOR_RESOLVER_MINOR
     const users = asList(host.Dns)
     const later = needsOurs && users.length === 0 ? asSpares(await spares.current()) : users
@@ -177,7 +178,10 @@ async function start(server: Server, egress: ContainerEgress, call: Call): Promi
   server.clock.setTimer(START_MS, () => void server.cluster.attachments()?.tidy())
 }
 
-/** undefined if the cluster has no such network, or the engine has no such container */
+/**
+ * Connects a container to the cluster network `term`. Returns undefined if the cluster has no such network, or the engine has no such
+ * container.
+ */
 async function connectToCluster(
   server: Server,
   egress: ContainerEgress,
@@ -200,12 +204,14 @@ async function connectToCluster(
   if (attachments === undefined || first === undefined) return undefined
   let answer: EngineAnswer | undefined
   await withAttachments(attachments, granted, async () => {
-    // `bridge` stands for the networks that the container already has, so that `hold` adds no egress link. `egress` decides about that.
+    // `bridge` is a placeholder for the container's existing networks. It keeps `hold` from adding the egress network, because
+    // ContainerEgress decides whether the container needs that.
     const own = ['bridge']
     const networks = await attachments.hold(holderOf(granted), networkNeedsOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
     const EndpointConfig = merged(userSettings(granted, endpoints, network), ours)
-    // For a container that does not run, new settings replace the old ones. The engine does that only for its own Swarm's networks.
+    // Connecting a stopped container again must replace its old settings for the network. The engine does that only for networks of its own
+    // Swarm mode, so the container is disconnected first.
     const path = await server.engine.versionedUrl(`/networks/${encodeURIComponent(network)}/disconnect`)
     const leave = () => server.engine.post(path, { Container: body.Container })
     if (attachedTo[network] !== undefined && asObject(container?.State).Running !== true) await leave()
@@ -265,7 +271,7 @@ interface ClusterNetwork {
   readonly term: string
   /** name or id in the cluster */
   readonly network: string
-  /** this node's part of the network, or of an earlier network with the same name; undefined if the engine has neither */
+  /** the engine's local network for this cluster network, or for an earlier one with the same name; undefined if the engine has neither */
   readonly part: NetworkPart | undefined
 }
 
@@ -277,8 +283,8 @@ async function sorted(server: Server, names: readonly string[]) {
     const local = await localNetwork(server, term)
     const part = local && networkPartOf(local)
     if (part?.hidden) throw noSuchNetwork(term)
-    // A name is kept, because this part may belong to an older network of the same name that was removed. Only an id of
-    // the engine is replaced by the cluster's id.
+    // If the user gave a name, the managers get that name, because the engine's network may be left over from a removed cluster network of
+    // the same name. If the user gave the engine's id of the network, the managers get the cluster's id.
     const network = part === undefined || part.name === term ? term : part.clusterId
     if (local === undefined || part !== undefined) cluster.push({ term, network, part })
     else own.push(term)
@@ -313,8 +319,8 @@ async function attachAll(
   } catch (error) {
     for (const { attached } of granted) await attachments.detach(attached.attachmentId)
     if (errorCode(error) !== 'NO_SUCH_OBJECT') throw error
-    // One of these networks no longer exists in the cluster, but this node may still have its part of it. The parts are removed, so that
-    // the engine reports that the network does not exist.
+    // One of these networks no longer exists in the cluster, but the engine may still have its local network for it. The local networks are
+    // removed, so that the engine reports that the network does not exist.
     for (const { part } of networks) if (part !== undefined) await server.parts.remove(part)
     return []
   }
@@ -367,12 +373,18 @@ function networkNeedsOf(
   }
 }
 
-/** The user's endpoint settings for a network. @param network the engine's name of the network */
+/**
+ * The user's endpoint settings for a network.
+ * @param network the engine's name of the network
+ */
 function userSettings(granted: readonly Granted[], endpoints: JsonObject, network: string): JsonObject {
   return asObject(endpoints[grantedAs(granted, network)?.term ?? network])
 }
 
-/** Finds the attachment to a network. @param part the engine's name of this node's part of the network */
+/**
+ * Finds the attachment to a network.
+ * @param part the engine's name of this node's part of the network
+ */
 function grantedAs(granted: readonly Granted[], part: string): Granted | undefined {
   return granted.find(({ attached: { network } }) => network.spec.Name === clusterNameOf(part, network.id))
 }

@@ -1,5 +1,5 @@
-// Finds the name servers that the engine would give a container without `--dns`. A plain container needs them when it has left the
-// cluster's networks, if its settings name the cluster's name server.
+// Finds the name servers that the engine would give a container without `--dns`. They are the fallback for a plain container whose settings
+// name swarmd's name server, which is unreachable once the container has left the cluster's networks.
 
 import { readFile } from 'node:fs/promises'
 import { nameServersOf } from '../../../overlay/dns/host-name-servers.ts'
@@ -8,7 +8,9 @@ import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import { asObject, asText } from '../../engine/engine-json.ts'
 import type { ServerContext } from '../server-context.ts'
 
-/** The second file has the servers behind systemd-resolved's stub. */
+/**
+ * Files that list this machine's name servers. With systemd-resolved, the first names only a local stub, and the second the real servers.
+ */
 const RESOLVER_FILES = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf']
 /** The result is cached this long, because a lookup reads the machine's process list and makes the engine start programs. */
 const FRESH_MS = 60_000

@@ -36,7 +36,7 @@ export interface NamedRequest {
   readonly name: RequestName
   /** the value of `{id}`, decoded; '' if the path has no `{id}` */
   readonly id: string
-  /** undefined if swarmd does not answer the request itself */
+  /** swarmd's route for the request; undefined if swarmd does not answer the request itself */
   readonly route: Route | undefined
 }
 

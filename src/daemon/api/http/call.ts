@@ -47,10 +47,7 @@ export class Call implements Target {
    * request does not create a second object.
    */
   readonly objectId: string
-  /**
-   * remembers which object the request removes, so that a repeated attempt never removes a newer object of the same
-   * name
-   */
+  /** Remembers which object the request removes, so that a retry never removes a newer object of the same name. */
   readonly removal: Removal
   #signal: AbortSignal | undefined
 

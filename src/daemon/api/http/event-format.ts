@@ -11,7 +11,7 @@ export interface EventFormat {
 const JSON_LINES = 'application/jsonl'
 /** RFC 7464: each event begins with a record separator. */
 const JSON_SEQUENCE = 'application/json-seq'
-/** If a client accepts several types with the same weight, Docker takes the first in this list. */
+/** The supported media types. If a client accepts several with the same weight, the first in this list is used, as in Docker. */
 const OFFERED = [JSON_LINES, 'application/x-ndjson', JSON_SEQUENCE]
 
 export function eventFormat({ headers }: Pick<IncomingMessage, 'headers'>, minor: number): EventFormat {

@@ -40,7 +40,8 @@ export function forward(
     const meant = meantBy(cluster, call)
     // A client must not set this header, so its value is dropped.
     const { [REMOVAL_HEADER]: _, ...headers } = endToEndHeaders(call.request.headers)
-    // An older leader refuses newer API versions. Lowering the version is safe, because a leader's answers are the same in newer ones.
+    // The request is forwarded with an API version that every swarmd accepts, because an older leader refuses newer versions. This is safe,
+    // because the leader's answers do not differ in the newer versions.
     const { path, search } = parseTarget(url)
     const version = versionPrefix(Math.min(call.version, PEER_MINOR))
     const outgoing = cluster.requestLeader(leader, {

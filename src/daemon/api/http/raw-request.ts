@@ -15,9 +15,9 @@ export interface RawRequest {
   readonly url: string
   /** a list, because a build session repeats headers that must not be joined */
   readonly headers: readonly Header[]
-  /** positioned at the first byte after the headers */
+  /** the client's connection; the next byte to be read is the first one after the headers */
   readonly client: Duplex
-  /** set if Node's HTTP server has parsed the request: some versions of Node deliver the body there */
+  /** the request, if Node's HTTP server has parsed it; some versions of Node deliver the body through this object */
   readonly message?: IncomingMessage
 }
 
@@ -46,7 +46,10 @@ export function hijackRequest(client: Duplex, seen: Buffer): RawRequest {
   return { method, url, headers, client }
 }
 
-/** The values of a repeated header are joined, as in Node. @param name in lower case */
+/**
+ * The values of a repeated header are joined, as in Node.
+ * @param name in lower case
+ */
 export function headerOf({ headers }: RawRequest, name: string): string | undefined {
   const values = headers.filter(([each]) => each.toLowerCase() === name).map(([, value]) => value)
   return values.length === 0 ? undefined : values.join(', ')

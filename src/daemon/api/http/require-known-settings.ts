@@ -1,4 +1,5 @@
-// An older leader stores a label that it does not know, and ignores it. So a follower refuses such a setting before it forwards the request.
+// Makes a follower refuse settings that are too new for the cluster, before it forwards the request. An older leader would store the
+// unknown label and ignore it.
 
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { requireServiceLabelLevels } from '../../../manager/specs/required-level.ts'

@@ -64,7 +64,10 @@ export class Router {
     }
   }
 
-  /** A fixed segment has priority over `{id}`: /services/create does not match /services/{id}. The handler reads a second placeholder itself. */
+  /**
+   * Finds the route. A fixed segment has priority over `{id}`: /services/create does not match /services/{id}. If a route's path has a
+   * second placeholder, its handler must read that value from the path itself.
+   */
   match(method: string, path: string): Match | undefined {
     const parts = path.slice(1).split('/')
     return walk(this.#root, parts, 0, '', method)

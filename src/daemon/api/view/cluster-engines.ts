@@ -21,7 +21,7 @@ const ENGINES_KEPT = 10_000
 export interface NodeAnswer {
   readonly node: Node
   readonly engine: Engine
-  /** 0 if the node did not answer in time */
+  /** the HTTP status of the node's answer; 0 if the node did not answer in time */
   readonly status: number
   readonly body: string
 }
@@ -29,7 +29,7 @@ export interface NodeAnswer {
 export class ClusterEngines {
   readonly #cluster: Pick<StreamAccess, 'dialNode'>
   readonly #clock: Clock
-  /** By node id. They are cached, because each remembers which API versions its node supports. */
+  /** The engine client of each node, by node id. Clients are cached, because each remembers which API versions its node supports. */
   readonly #engines = new Map<string, Engine>()
 
   constructor(cluster: Pick<StreamAccess, 'dialNode'>, clock: Clock) {

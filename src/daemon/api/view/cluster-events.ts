@@ -100,7 +100,7 @@ export async function streamClusterEvents(
 
 interface Following {
   readonly target: Target
-  /** the time from which nodes that are ready at the start send their events; '' means the moment of the connection */
+  /** the time from which to request events from the nodes that are ready when the stream begins; '' means only new events */
   readonly since: string
   readonly write: (line: string) => void
   readonly end: () => void

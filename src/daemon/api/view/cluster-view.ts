@@ -226,7 +226,7 @@ export class ClusterView {
     throw new CodedError('NO_SUCH_OBJECT', `No such ${what}: ${reference}${doubt}`)
   }
 
-  /** Later requests contain only the id of the exec. */
+  /** Remembers on which node an exec was created, because later requests for the exec contain only its id. */
   #rememberExec({ status, body }: EngineAnswer, nodeId: string): void {
     const id = asText(asObject(parseJson(body)).Id)
     if (status === 201 && id !== '') this.#execs.set(id, nodeId)

@@ -18,7 +18,7 @@ export const DISK_LISTS_MINOR = 51
 
 interface Use {
   readonly isActive: boolean
-  /** negative if the engine has not measured it */
+  /** the item's size; negative if the engine has not measured it */
   readonly sizeBytes: number
 }
 
@@ -38,7 +38,7 @@ export function diskUsage(lists: DiskLists, minor: number, isVerbose: boolean): 
     }
   }
   return {
-    // API 1.52 has both forms, for clients that ask without a version.
+    // In API 1.52 the answer has the old lists as well as the sums, for clients that ask without a version.
     ...(minor === DISK_LISTS_MINOR + 1 && !isVerbose && lists),
     ImageUsage: { ...summed(lists.Images, imageUse), TotalSize: lists.LayersSize },
     ContainerUsage: summed(lists.Containers, containerUse),

@@ -65,7 +65,10 @@ const LOG_PARAMETERS = ['stdout', 'stderr', 'follow', 'since', 'until', 'timesta
 export class OwnTasks {
   readonly #engines: ClusterEngines
   readonly #clock: Clock
-  /** By exec id. Only its creator may use an exec, because an exec of another user, such as an admin, may have more privileges. */
+  /**
+   * The task and the creator of each exec, by exec id. Only its creator may use an exec, because an exec of another user, such as an admin,
+   * may have more privileges.
+   */
   readonly #execs = new RecentMap<string, { readonly taskId: string; readonly creator: string }>(EXECS_KEPT)
 
   constructor(engines: ClusterEngines, clock: Clock) {
@@ -99,7 +102,7 @@ export class OwnTasks {
       case '/containers/{id}/json':
         return sendJson({ response }, 200, inspectTaskContainer(view, taskNamed(view, authorized.id)))
       case '/containers/{id}/logs':
-        // With the log option `env`, the details of a line are values of the environment.
+        // `details` is passed on only for callers who may see environment variables, because the log option `env` puts them there.
         return pass(this.#container(authorized, view), 'logs', [
           ...LOG_PARAMETERS,
           ...(seesEnvironment(authorized.rights) ? ['details'] : []),
@@ -118,7 +121,8 @@ export class OwnTasks {
       case '/exec/{id}/json':
         return pass(this.#exec(authorized, view), 'json', [])
       case '/images/{id}/json':
-        // `docker inspect NAME` asks for an image first, and would stop at a refusal.
+        // The answer is "not found" instead of "forbidden", because `docker inspect NAME` also asks for an image, and a refusal would stop
+        // it.
         throw new CodedError('NO_SUCH_OBJECT', `No such image: ${authorized.id}`)
       default:
         throw forbidden('engine', `only admins may send ${method} ${name.path} to an engine`)
@@ -184,7 +188,7 @@ export class OwnTasks {
   }
 }
 
-/** A container or an exec on its node. */
+/** Where to send requests about a container or an exec: the engine of the node that runs the task, and the API path there. */
 interface Place {
   readonly engine: Engine
   readonly path: string

@@ -77,7 +77,7 @@ export function inspectTaskContainer(view: StoreView, task: Task): JsonObject {
   }
 }
 
-/** '' if the task has no container */
+/** The id of the task's container; '' if the task has none. */
 export function containerIdOf(task: Task): string {
   return task.status.container?.ContainerID ?? ''
 }
@@ -130,7 +130,10 @@ function networksOf(view: StoreView, { attachments }: Task): JsonObject {
   return Object.fromEntries(named)
 }
 
-/** The engine accepts a regular expression. Only `^` and `$` are supported here, because an expression could block a manager for hours. */
+/**
+ * Applies the filter `name`. The engine accepts any regular expression there. This function supports only `^` and `$`, because a crafted
+ * expression could block a manager for hours.
+ */
 function hasName(task: Task, wanted: string): boolean {
   return `^/${taskName(task)}$`.includes(wanted.replace(/^\^\/?/, '^/'))
 }

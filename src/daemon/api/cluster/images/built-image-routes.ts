@@ -92,7 +92,8 @@ async function load(server: Server, call: Call): Promise<void> {
   const [id = ''] = await loadImage(server.engine, archive).catch((error: unknown) => {
     throw errorCode(error) === NOT_LOADED ? new CodedError('CONFLICT', errorMessage(error)) : error
   })
-  // The image is checked as the engine has parsed it, because Go matches the names of JSON fields in any letter case.
+  // The image is read back from the engine and checked again. The engine may have parsed the upload differently than swarmd, because Go
+  // matches the names of JSON fields in any letter case.
   const loaded = id === '' ? undefined : await engineImage(server.engine, id)
   if (!fits(loaded, promised)) throw new CodedError('CONFLICT', `the engine did not make ${name} of the upload`)
   await tagImage(server.engine, loaded.id, name)

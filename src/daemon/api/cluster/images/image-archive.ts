@@ -1,5 +1,6 @@
-// Rewrites a `docker save` archive for one node: it keeps the node's platform, and omits the layers that the node has. The classic store
-// reads manifest.json and skips the layers that it has. containerd's store does that only for an archive with an index.json.
+// Rewrites a `docker save` archive for one node: keeps only the node's platform, and omits the layers that the node already has. An engine
+// with Docker's classic image store loads such an archive from its manifest.json. An engine with containerd's image store accepts the
+// missing layers only if the archive also has an index.json.
 
 import { createHash } from 'node:crypto'
 import { PassThrough, type Readable } from 'node:stream'
@@ -18,7 +19,10 @@ export interface ArchivePlan {
   readonly layers: number
 }
 
-/** @param common how many of the variant's layers, counted from the lowest, the node has */
+/**
+ * Decides which files of the archive a node needs for one platform of the image.
+ * @param common the number of the variant's layers that the node already has, counted from the base layer
+ */
 export function planArchive(contents: ImageContents, variant: ImageVariant, common: number): ArchivePlan {
   const paths = variant.layerFiles.map(({ path }) => path)
   const needed = new Set(paths.slice(common))
@@ -31,7 +35,7 @@ export function planArchive(contents: ImageContents, variant: ImageVariant, comm
   }
 }
 
-/** Like `planArchive`, but keeps only the configuration and the layers, because an archive's other files can tag any image. */
+/** Like `planArchive`, but keeps only the image's configuration and layers. The other files could make the engine tag any image. */
 export function planBareArchive(variant: ImageVariant, common: number): ArchivePlan {
   const paths = variant.layerFiles.map(({ path }) => path)
   const digests = paths.map(
@@ -52,8 +56,8 @@ export function manifestFile({ configFile, layerFiles }: ImageVariant): readonly
 }
 
 /**
- * The files that containerd needs. It finds configuration and layers by their contents, wherever they lie in the archive.
- * @param digests of the layers' files. The classic store exports layers uncompressed, so these are their DiffIDs.
+ * Creates the index files that containerd needs. It finds the configuration and the layers by digest, whatever their paths in the archive.
+ * @param digests the digests of the layer files. The default is their DiffIDs, because the classic image store exports layers uncompressed.
  */
 export function indexFiles(
   { configFile, layerFiles, layers }: ImageVariant,

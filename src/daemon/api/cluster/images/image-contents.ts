@@ -16,12 +16,12 @@ export interface ArchiveFile {
 /** The image for one platform. */
 export interface ImageVariant extends ImageContent {
   readonly configFile: ArchiveFile
-  /** one for each of `layers`; a layer that occurs twice has the same file */
+  /** The file of each entry in `layers`. If a layer occurs twice, both entries have the same file. */
   readonly layerFiles: readonly ArchiveFile[]
 }
 
 export interface ImageContents {
-  /** Whether the archive's index.json leads to the image, as it does from containerd's store. */
+  /** Whether the archive has an index.json that refers to the image. Archives from containerd's image store have one. */
   readonly isIndexed: boolean
   readonly variants: readonly ImageVariant[]
 }
@@ -51,7 +51,10 @@ export async function listingText(archive: Readable): Promise<string> {
   return JSON.stringify([[...sizes], [...links], [...documents]])
 }
 
-/** As `imageContents`. @param text another node's `listingText` */
+/**
+ * As `imageContents`.
+ * @param text another node's `listingText`
+ */
 export function listedContents(text: string, id: string): ImageContents {
   const [sizes, links, documents] = asList(parseJson(text))
   const mapOf = <T>(entries: unknown, read: (value: unknown) => T): Map<string, T> =>
@@ -75,7 +78,8 @@ function contentsOf(listing: Listing, id: string): ImageContents {
       )
     : variantOf(listing, asText(Config), asList(Layers).map(asText))
   if (variants.length > 0) return { isIndexed, variants }
-  // containerd's store does not fetch a layer that it has unpacked already, even if it has the layer only in another compression.
+  // An export can lack layers: containerd does not download a layer that it has already unpacked, even if that one was compressed
+  // differently and so is another file.
   throw new CodedError(
     'UNKNOWN',
     "this machine's engine does not export all layers of the image: `docker save` lacks some too",
@@ -97,7 +101,10 @@ function manifestsBelow({ documents }: Listing, root: string): readonly JsonObje
   return [...digests].map(documentOf).filter(({ config }) => config !== undefined)
 }
 
-/** Empty if a file is missing, and for the attestations that a builder stores beside the platforms. */
+/**
+ * Returns the image with this configuration and these layers, as a list of one. The list is empty if the archive lacks one of the files, or
+ * if they are a build attestation and not an image.
+ */
 function variantOf(listing: Listing, configPath: string, layerPaths: readonly string[]): readonly ImageVariant[] {
   const fileOf = (name: string): readonly ArchiveFile[] => {
     const path = listing.links.get(name) ?? name

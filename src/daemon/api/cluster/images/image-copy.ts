@@ -17,9 +17,11 @@ export interface ImageSource {
   readonly image: EngineImage
   /** the name that the copy gets */
   readonly name: string
-  /** Send only the configuration and the layers, because the sender is not trusted. Built images are always sent this way. */
+  /**
+   * If true, only the image's configuration and layers are sent, because the source is not trusted. Built images are always sent this way.
+   */
   readonly isBare?: boolean
-  /** reads the image at the first call */
+  /** Returns the platforms and files in the image's archive. The first call reads the image. */
   readonly contents: () => Promise<ImageContents>
   /** Loads the planned archive into the engine. @returns as `loadImage` */
   readonly send: (plan: ArchivePlan, to: Engine, onBytes: (count: number) => void) => Promise<readonly string[]>
@@ -40,7 +42,10 @@ export function imageSource(engine: Engine, image: EngineImage, name: string): I
   return { image, name, contents, send }
 }
 
-/** Prefers the id, because a build may move the tag between two exports. A name with a digest is kept: only the archive can carry it. */
+/**
+ * Returns the reference by which to export the image. This is its id, because a build may move a tag between two exports. But a name with a
+ * digest is used as it is, because the receiving engine can get such a name only from the archive.
+ */
 export function savedName(image: EngineImage, name: string): string {
   return name.includes('@') ? name : image.id
 }
@@ -98,7 +103,8 @@ export async function copyImage(
     throw new CodedError(NOT_LOADED, `the engine loaded the archive, but does not have image ${image.id}`)
   }
   const common = await commonLayers(completeImages(engine), wanted.layers)
-  // containerd's store may have a layer only in another compression, and no request shows that before the load.
+  // If the load fails, all layers are sent. containerd's store may have an omitted layer only in another compression, and the engine's API
+  // does not show that beforehand.
   const { loaded, Layers } = await send(common).catch((error: unknown) => {
     if (common > 0 && errorCode(error) === NOT_LOADED) return send(0)
     throw error

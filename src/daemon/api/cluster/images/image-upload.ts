@@ -20,7 +20,7 @@ import { LayerReader } from './layer-reader.ts'
 export interface UploadRules {
   /** the fingerprint in the image's name, which the upload must match */
   readonly fingerprint: string
-  /** how many of these layers, counted from the lowest, the caller may leave out */
+  /** Returns how many of these layers, counted from the base layer, the upload may leave out. */
   readonly common: (layers: readonly string[]) => Promise<number>
   /** Whether to accept a layer that cannot be unpacked and verified here. */
   readonly isTrusted: boolean
@@ -57,7 +57,7 @@ async function* checkedFiles(
   rules: UploadRules,
 ): AsyncIterable<StreamedFile | TarFile> {
   let head: Head | undefined
-  /** DiffIDs by the digest of their file; undefined for a layer that was not read */
+  /** The DiffID of each uploaded layer, by the digest of the layer's file; undefined for a layer that could not be unpacked here. */
   const received = new Map<string, string | undefined>()
   let unpackedBytes = 0
   for await (const entry of entries) {

@@ -12,7 +12,7 @@ const ZSTD = Buffer.from([0x28, 0xb5, 0x2f, 0xfd])
 /** Its fields are valid when `pass` has ended. */
 export class LayerReader {
   digest = ''
-  /** undefined for zstd, which Node 20 cannot read */
+  /** the digest of the unpacked layer; undefined for a layer compressed with zstd, which Node 20 cannot unpack */
   diffId: string | undefined
   unpackedBytes = 0
   readonly #maxBytes: number

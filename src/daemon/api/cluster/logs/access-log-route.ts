@@ -33,7 +33,7 @@ import { LEAD_LOST, type LogOutput, whileLeading } from './while-leading.ts'
 
 type Reader = LogOutput & Pick<Call, 'rights'>
 
-/** A worker may search all its files before it sends the first line. */
+/** Options for merging the logs. The timeout is long, because a worker may search all its files before it sends the first line. */
 const PACE = { timeoutMs: 30_000, openingMax: 16, liveFromUs: Infinity } as const
 const MAX_LINE = 1024 * 1024
 
@@ -69,7 +69,8 @@ async function relayRequests(
   query: AccessQuery,
 ): Promise<void> {
   const view = wholeView(state.view)
-  // Workers do not know which services a restricted caller sees, so they can apply `tail` only if the query names a service.
+  // Workers do not know which services a restricted caller may see. So unless the query names a service, they send all lines, and this
+  // manager filters them and applies `tail`.
   const isFilteredHere = call.rights.stacks !== undefined && query.service === '' && query.tail !== 0
   const asked = isFilteredHere ? { ...query, tail: undefined } : query
   const logs = new Map<string, ProxyLog>()
@@ -97,7 +98,8 @@ function queryOf(call: Call, view: StoreView): AccessQuery {
   const [of = '', status = '', tail = ''] = ['of', 'status', 'tail'].map((name) => parameter(call, name))
   const service = view.byName('service', of)?.httpRole === 'backend' ? of : ''
   const host = of === '' || service ? '' : hostOf(of)
-  // Requests for a host without a route are in the log too, but a single word is more likely a mistyped service.
+  // A host without a route is accepted, because the log has requests for such hosts too. But a name without a dot is refused, because it is
+  // more likely a mistyped service name.
   if (host && !host.includes('.') && !isRouted(view, host))
     throw new CodedError('NO_SUCH_OBJECT', `no route has the host or service ${host}`)
   return {
@@ -183,7 +185,7 @@ class ProxyLog {
     else this.#text += this.#decoder.write(Buffer.from(next.value))
   }
 
-  /** undefined for a request to a service that the caller does not see */
+  /** Converts a line of the access log for the merge; undefined if the line is about a service that the caller may not see. */
   #timed(line: string): TimedLine | undefined {
     const entry = JSON.parse(line) as AccessEntry
     if (this.#call.rights.stacks && !this.#view.byName('service', entry.Service)) return undefined

@@ -112,7 +112,7 @@ function surplusLines(timesUs: readonly (readonly number[])[], tail = Infinity):
   return surplus
 }
 
-/** The frames of one node, in the order of KEPT_STREAM. */
+/** Reads one node's answer about its kept logs. KEPT_STREAM describes the order of the frames. */
 class NodeStream {
   readonly nodeId: string
   readonly #portions: AsyncIterator<readonly Frame[]>

@@ -30,12 +30,15 @@ export class LogLines {
     this.#view = wholeView(view)
     this.#isMultiplexed = isMultiplexed
     this.#isMasked = flagParameter(call, 'masked')
-    // By comparing the masked log with the plain log, a caller could find out which words are secrets.
+    // Only deployers and admins get masked logs: by comparing them with the plain log, a caller could find out which words are secrets.
     if (this.#isMasked && !seesEnvironment(call.rights))
       throw new CodedError('FORBIDDEN', 'masked logs need the role deployer')
   }
 
-  /** The options to send to the nodes. The engine's details can contain environment variables (the log option `env`). */
+  /**
+   * The log options to send to the nodes. Callers who may not see environment variables get no details from the engine, because the log
+   * option `env` puts such variables into the details.
+   */
   asked(options: LogOptions): LogOptions {
     return seesEnvironment(this.#call.rights) ? options : { ...options, details: false }
   }
@@ -69,7 +72,10 @@ export class LogLines {
     if ([...styles.values()].includes(undefined)) throw new Error(UNMASKABLE)
   }
 
-  /** undefined if the lines must be masked, and a secret of their task is removed or not known */
+  /**
+   * Returns the function that formats a task's lines. Returns undefined if secrets must be masked, but one of the task's secrets is removed
+   * or unknown.
+   */
   #styleOf(
     nodeId: string,
     { taskId, serviceId, secretIds }: Pick<LogOrigin, 'taskId' | 'serviceId' | 'secretIds'>,

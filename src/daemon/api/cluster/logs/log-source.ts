@@ -12,12 +12,12 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import { type Call, flagParameter, parameter } from '../../http/call.ts'
 
 export interface LogSource {
-  /** the service whose later tasks are followed too */
+  /** the id of the service; when its log is followed, tasks that start later are included */
   readonly serviceId?: string
-  /** the stored tasks */
+  /** the matching tasks that are still in the store */
   readonly tasks: readonly Task[]
   readonly tty: boolean
-  /** what the nodes look for in their kept logs */
+  /** the service, job run or task whose kept logs the nodes are asked for */
   readonly subject?: LogSubject
   /** the error to answer with if no node has kept logs */
   readonly notFound?: CodedError

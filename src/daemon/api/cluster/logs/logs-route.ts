@@ -36,7 +36,7 @@ interface Reading {
 
 interface LogProblem {
   readonly text: string
-  /** some of the log's lines were read */
+  /** whether some of the log's lines were read before the problem occurred */
   readonly hadBegun: boolean
 }
 
@@ -117,8 +117,9 @@ export async function streamLogs(call: Call, server: Server, state: ManagerState
 }
 
 /**
- * As in Docker, a last frame names the incomplete logs. A TTY log has no such frame, and many clients ignore it, so the response is also
- * aborted. Without a TTY, logs that are missing entirely cause no abort: dashboards must still show a service with a task on a lost node.
+ * Ends the response. As in Docker, a last frame lists the logs that are incomplete. If a log broke off, the response is also aborted,
+ * because many clients ignore that frame. A log that is missing entirely causes no abort, because dashboards must still show a service with
+ * a task on a lost node. A TTY log has no frames, so there every problem causes an abort.
  */
 async function finish(
   call: Call,
@@ -193,7 +194,7 @@ async function relayLogs(
     const logs = [...unsent.splice(0), ...tasks.map(logOf)]
     for await (const chunk of mergeLogs(logs, { clock, ...pace })) await writeChunk(output, chunk)
   }
-  // A task may have started while the nodes were asked, and no later event would announce it.
+  // The tasks are read again: one may have started while the nodes were asked for kept logs, and no later event would announce it.
   const newer = followedId === undefined ? [] : state.view.tasksOfService(followedId)
   const now = [...new Map([...source.tasks, ...newer].map((task) => [task.id, task])).values()]
   const tasks = now.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))

@@ -17,7 +17,7 @@ export interface MergeOptions {
   readonly clock: Clock
   /** how long the other logs wait for a silent one */
   readonly timeoutMs: number
-  /** how many logs are being opened at a time */
+  /** the maximum number of logs that are being opened at the same time */
   readonly openingMax: number
   /** The merge does not wait for a log that has reached this time, so that new lines appear at once. */
   readonly liveFromUs: number

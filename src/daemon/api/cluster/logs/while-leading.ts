@@ -11,7 +11,10 @@ export type LogOutput = Pick<Call, 'response' | 'signal'>
 export const LEAD_LOST = 'the manager that sent this log is no longer the leader: run the command again'
 const LOOK_MS = 250
 
-/** @returns false if `send` was stopped, because this manager lost leadership */
+/**
+ * Runs `send` for as long as this manager is the leader.
+ * @returns false if `send` was stopped because this manager lost leadership
+ */
 export async function whileLeading(
   { cluster, clock }: { readonly cluster: Pick<StateAccess, 'state'>; readonly clock: Clock },
   call: LogOutput,

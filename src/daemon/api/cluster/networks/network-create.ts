@@ -79,7 +79,7 @@ async function checkDriver(server: ServerContext, call: Call, driver: string, of
 async function createOnEngine(server: ServerContext, call: Call, name: string): Promise<void> {
   const state = await managerState(server, call)
   if (state?.view.byName('network', name) !== undefined) throw nameTaken(name)
-  // This node's part of a removed cluster network may still have the name.
+  // The engine may still have its local network for a removed cluster network of this name. That leftover is removed first.
   const left = state && networkPartOf((await localNetwork(server, call, name)) ?? {})
   if (left?.name === name && !left.hidden) await server.parts.remove(left)
   await passThrough(server.engine, call.request, call.response, call.body)

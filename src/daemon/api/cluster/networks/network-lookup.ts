@@ -24,8 +24,8 @@ export async function managerState(server: ServerContext, call: Call): Promise<M
 }
 
 /**
- * Sends a request to the engine with `ask`. On a manager whose engine does not run, returns undefined, because a manager can still answer
- * with the cluster's networks. The same holds for a restricted caller, for whom the engine has no networks.
+ * Calls `ask`, which sends a request to the engine. Returns undefined if the answer must come from the cluster's networks alone: on a
+ * manager whose engine does not run, and for a restricted caller, who may not see the engine's networks.
  */
 export async function managersAnswer<T>(call: Call, ask: () => Promise<T>): Promise<T | undefined> {
   if (call.rights.role !== 'admin') return undefined

@@ -98,7 +98,7 @@ export function networkRoutes(server: Server): readonly Route[] {
 
 /**
  * Encodes a cluster network, with the containers that are on this node. A node-local network gets this node's subnets and options too.
- * @param local this node's part of the network
+ * @param local the network that this node's engine has for the cluster network, if any
  */
 function merged(network: Network, local: JsonObject | undefined): string {
   const encoded = encodeNetwork(network)
@@ -109,8 +109,8 @@ function merged(network: Network, local: JsonObject | undefined): string {
 }
 
 /**
- * On a worker: the cluster networks of which this node has a part. The client's filters are applied here, because the engine does not know
- * the cluster's ids and drivers.
+ * On a worker: lists the cluster networks for which this node's engine has a local network (a "part"). The client's filters are applied
+ * here, because the engine does not know the cluster's ids and drivers.
  */
 async function partsHere(server: Server, filters: Filters): Promise<readonly JsonObject[]> {
   const listed = await server.engine
@@ -149,8 +149,8 @@ async function list(server: Server, call: Call): Promise<void> {
   const state = await managerState(server, call)
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
   const local = asList(parseJson(answer.body)).map(asObject)
-  // The engine's list also contains this node's parts of cluster networks. They are skipped in `local`, because the
-  // cluster networks are shown anyway.
+  // The engine's list (`local`) also contains its local networks for cluster networks. They are skipped, because each cluster network is
+  // listed anyway.
   const here = [
     ...(state === undefined ? await partsHere(server, filters) : []).map((each) => JSON.stringify(each)),
     ...local.filter((each) => networkPartOf(each) === undefined).map((each) => JSON.stringify(each)),
@@ -163,7 +163,7 @@ async function list(server: Server, call: Call): Promise<void> {
   await sendList(call, server.clock, shown())
 }
 
-/** This node's part of a cluster network, as the engine describes it. */
+/** Inspects the local network (the "part") that this node's engine has for a cluster network. */
 async function partOf(server: Server, call: Call, clusterId: string): Promise<JsonObject | undefined> {
   const part = await managersAnswer(call, () => server.parts.find(clusterId))
   return part === undefined || part.hidden ? undefined : localNetwork(server, call, part.engineId)
@@ -214,7 +214,8 @@ async function inspect(server: Server, call: Call): Promise<void> {
     return
   }
   const part = local && networkPartOf(local)
-  // This node's part of a removed network remains for a while. If it were shown, Compose would not create the network again.
+  // The engine's network for a removed cluster network remains for a while. A manager hides it, because Compose would otherwise not create
+  // the network again.
   if (part !== undefined && call.state().kind === 'manager') throw noSuchNetwork(call.id)
   if (part !== undefined) {
     const records = server.cluster.records()

@@ -40,7 +40,8 @@ export async function inspectScopedNetwork(server: ServerContext, call: Call): P
   const network = scope === 'local' ? undefined : findOptional(view, 'network', id)
   if (network) {
     const isOverlay = !isNodeLocal(network)
-    // The number of free addresses depends on the tasks of all stacks, so only callers with the network's own stack see it.
+    // `Status` has the number of free addresses, which depends on the tasks of all stacks. So only callers with rights to the network's own
+    // stack see it.
     const hasStatus = isOverlay && call.version >= 52 && sees(call.rights, network.spec.Labels?.[STACK_LABEL])
     sendJson(call, 200, {
       ...asObject(parseJson(encodeNetwork(network))),
@@ -49,7 +50,8 @@ export async function inspectScopedNetwork(server: ServerContext, call: Call): P
     })
     return
   }
-  // Clients look up `--network host` before they send the service. The lookup succeeds, so that they get the rbac error for the service.
+  // For `--network host`, clients look up the network before they send the service. The lookup succeeds, so that the user gets the rbac
+  // error about the service instead of "not found".
   const Driver = scope === 'swarm' ? PREDEFINED_DRIVERS.get(id) : undefined
   if (!Driver) throw new CodedError('NO_SUCH_OBJECT', `network ${id} not found`)
   sendJson(call, 200, { Name: id, Id: id, Scope: 'swarm', Driver, Containers: {} })

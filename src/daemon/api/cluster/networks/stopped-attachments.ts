@@ -36,12 +36,18 @@ export async function stoppedAttachments(
   return new Set(stopped.map(({ id }) => id))
 }
 
-/** `docker run` may be about to start a created container, so the container counts as stopped only once its node has reported that. */
+/**
+ * Whether the attachment's container was created but never started. The attachment must also have been reported as stopped, because
+ * `docker run` may be about to start the container.
+ */
 function neverStarted(attachment: Task, createdNames: ReadonlySet<unknown>): boolean {
   return isStoppedAttachment(attachment) && createdNames.has(`/${attachment.spec.NetworkAttachmentSpec?.ContainerID}`)
 }
 
-/** A plain container's keys, to compare with `attachmentKeys`. Task containers get none: their addresses may have been reused. */
+/**
+ * Returns `network/address` and `network/name` for each network of a plain container, to compare with `attachmentKeys`. Returns nothing for
+ * a task's container, because its addresses may have been reused.
+ */
 function plainKeys(container: unknown): readonly string[] {
   const { Labels, Names, NetworkSettings } = asObject(container)
   if (asObject(Labels)[TASK_ID_LABEL] !== undefined) return []

@@ -50,7 +50,7 @@ export function accessRoutes(server: ServerContext): readonly Route[] {
   ]
 }
 
-/** A request without an address gets the address of this manager, so the address is added before the request is forwarded. */
+/** Grants remote access to the API. The default address is that of this manager, so it is added before the request goes to the leader. */
 async function grant(server: ServerContext, call: Call): Promise<void> {
   const request = decodeJson(call, accessRequestDecoder)
   const manager = requireManager(call.state())
@@ -80,7 +80,7 @@ async function grant(server: ServerContext, call: Call): Promise<void> {
   )
 }
 
-/** The loopback address of another manager would lead a client to the wrong machine. */
+/** The managers' API addresses, except loopback addresses, which would lead a remote client to the wrong machine. */
 function reachableManagers(view: StoreView): readonly string[] {
   return managerApiAddresses(view).filter((address) => !/^(?:127\.|::1$|localhost$)/.test(hostOf(address) ?? ''))
 }

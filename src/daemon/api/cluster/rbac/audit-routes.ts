@@ -34,7 +34,8 @@ export function auditRoutes(server: ServerContext, ownState: Call['state']): rea
       handle: (call, state) => send(server, call, state),
     },
     {
-      // Not `leader`: a follower would then forward a client's request, and the leader would accept it as a manager's own.
+      // The place is not `leader`, because a follower would then forward a client's request, and the leader would take the client's records
+      // for the follower's own.
       place: 'node',
       method: 'POST',
       path: '/swarmd/audit',

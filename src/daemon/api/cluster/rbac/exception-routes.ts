@@ -1,4 +1,4 @@
-// `/swarmd/stacks`: what the deployers of each stack may use beyond the stack.
+// `/swarmd/stacks`: the exceptions of each stack, which say what its deployers may use outside that stack.
 
 import { exceptionsDecoder, exceptionsOf, stackJson } from '../../../../api/rbac/exceptions-json.ts'
 import { allow, disallow } from '../../../../manager/control/users/change-exceptions.ts'

@@ -68,7 +68,7 @@ async function begin(server: ServerContext, call: Call, state: ManagerState): Pr
   if (request.Volumes && call.rights.role !== 'admin')
     throw new CodedError('FORBIDDEN', 'only an admin may move volumes', { details: { rule: 'role' } })
   const options = rebalanceOptions(state.view, request)
-  // The free capacity of a node depends on the tasks of all stacks.
+  // The plan uses the unrestricted view, because the free capacity of a node depends on the tasks of all stacks.
   const view = wholeView(state.view)
   const map = new ClusterMap()
   const unsubscribe = subscribe((events) => {

@@ -53,7 +53,7 @@ function registryAuth(call: Call): string {
   return typeof header === 'string' ? header : ''
 }
 
-/** The docker CLI waits for the tasks of a job, because it does not know that a job can have a schedule. */
+/** Warns a user of the docker CLI about a scheduled job: docker knows no schedules, so it would wait for tasks that start only later. */
 function waitWarnings({ request }: Call, { view }: ManagerState, service: string): readonly string[] {
   const isDocker = request.headers['user-agent']?.startsWith('Docker-Client/')
   const job = isDocker ? findOptional(view, 'service', service) : undefined

@@ -53,7 +53,7 @@ export function channelRoutes(server: ServerContext): readonly Route[] {
       path: '/swarmd/channels/{id}/test',
       ...FOR_ADMINS,
       handle: async (call, state) => {
-        // A leader that has lost its quorum must not send a heartbeat to the channel.
+        // Confirms the quorum first, because a leader that has lost it must not tell the channel that the cluster is alive.
         await server.cluster.readIndex()
         const result = await testChannel(controlOf(server, state, call), call.id, httpSender(clock), call.signal)
         sendJson(call, 200, { Error: result.kind === 'failed' ? result.error : '' } satisfies TestJson)

@@ -35,7 +35,8 @@ export function overviewRoutes(server: ServerContext<StateAccess>): readonly Rou
 async function follow({ cluster, clock }: ServerContext<StateAccess>, call: Call, first: ManagerState): Promise<void> {
   const { response, signal } = call
   const store = wholeView(first.view)
-  // The authorizer ends a request only when its caller loses a right. This request also ends on a gain, or the snapshot would lack stacks.
+  // The authorizer ends a request only when its caller loses a right. This request must also end when the caller gains one, because the
+  // overview would lack the newly visible stacks.
   call.authorized.require(() => {
     if (!isDeepStrictEqual(rightsOf(store, call.caller, clock.wallMs()), call.rights))
       throw forbidden('changed', 'your rights have changed')

@@ -12,7 +12,7 @@ import { type Call, parameter, sendJson } from '../../http/call.ts'
 import type { Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 
-/** A node serves a limited number of streams, and viewers must leave some for logs and `exec`. */
+/** Limit for concurrent stats requests. A node serves a limited number of streams, and some must stay free for logs and `exec`. */
 const REQUESTS_AT_ONCE = 16
 
 export function statsRoutes({ cluster, clock }: ServerContext<StreamAccess>): readonly Route[] {

@@ -48,7 +48,8 @@ async function answer(server: ServerContext, call: Call): Promise<void> {
     sendJson(call, 200, await inSlices(clusterStatus(state.view, facts, stacks), clock))
   }
   const state = requireManager(call.state())
-  // Only the leader knows which managers are reachable, but an older leader does not know the request.
+  // The request goes to the leader, because only the leader knows which managers are reachable. In a cluster with older managers this
+  // manager answers itself, because the leader may not know this route.
   if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
     await server.onLeader(call, send)
   else await send(state)

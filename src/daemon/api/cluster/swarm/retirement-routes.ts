@@ -41,7 +41,7 @@ export function retirementRoutes(server: Server): readonly Route[] {
       object: 'machine',
       handle: async (call) => {
         const { cluster } = server
-        // Only a worker waits before it leaves.
+        // The list is empty unless this node is a worker, because only a worker waits for its volumes before it leaves.
         sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
       },
     },
@@ -88,7 +88,10 @@ async function leave(server: Server, call: Call): Promise<void> {
   sendEmpty(call, 200)
 }
 
-/** Docker's text recommends `--force`, so this adds the data that would stay behind. With the last manager, the services end anyway. */
+/**
+ * The error for `swarm leave` on a manager. Docker's text recommends `--force`, so the error also lists the data that would stay behind on
+ * this node. The last manager gets no such list, because all services end when it leaves.
+ */
 function managerLeaveRefusal(state: ManagerState, nowMs: number): CodedError {
   const { view, nodeId } = state
   const refusal = leaveRefusal(view, nodeId, observationOf(state))
@@ -106,7 +109,7 @@ async function awaitOwnVolumes(server: Server, call: Call, nodeId: string): Prom
   const look = async (): Promise<readonly HoldJson[]> => {
     const state = call.state()
     if (state.kind === 'error') return []
-    // Another request may have made the machine leave, and even join again.
+    // In the meantime, another request may have made this machine leave the cluster, and even join again under a new node id.
     if (!('nodeId' in state) || state.nodeId !== nodeId) throw notInSwarm()
     known = await cluster.ownHolds()
     return known
@@ -140,7 +143,10 @@ async function remove(server: Server, call: Call): Promise<void> {
   })
 }
 
-/** The leader checks again when it removes the node, so it does no harm if a follower with a stale store lets the request through. */
+/**
+ * Makes `node rm` wait for the node's volumes to move. A stale store on a follower does no harm here, because the leader checks again when
+ * it removes the node.
+ */
 async function awaitNodesVolumes({ cluster, clock }: Server, call: Call): Promise<void> {
   const { view } = requireManager(call.state())
   const node = findOptional(view, 'node', call.id)

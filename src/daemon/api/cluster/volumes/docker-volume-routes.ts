@@ -52,7 +52,7 @@ function inspect(view: StoreView, { id }: Call): object {
   return dockerVolume(view, namesakes)
 }
 
-/** The store also has records of bind-mounted folders, whose names are paths. */
+/** Whether the record is that of a volume that exists in an engine. Records of bind-mounted folders, whose names are paths, are not. */
 function isInEngine({ spec, presence }: Volume): boolean {
   return presence === 'present' && !spec.Name.startsWith('/')
 }

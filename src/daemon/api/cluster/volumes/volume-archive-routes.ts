@@ -26,7 +26,7 @@ import type { ServerContext } from '../../server-context.ts'
 
 type Server = ServerContext<StreamAccess & VolumeAccess>
 
-/** What the node needs from the volume's record. */
+/** The fields of a volume's record that the volume's node needs to write or restore an archive. */
 interface ArchiveOptions {
   readonly Stamp?: string
   readonly Labels?: Labels
@@ -114,7 +114,7 @@ function restorePlace(view: StoreView, input: string): Place {
   }
   if (name === undefined)
     throw new CodedError('NO_SUCH_OBJECT', `no node has a volume ${input}: write NODE/${input} to create it`)
-  // The restored volume gets the stamp of a lost volume of the same name, and so replaces that volume.
+  // If the only volume of this name is lost, the restored volume takes over its stamp, labels and lineage, and so replaces it.
   const [only, ...others] = view.volumesNamed(name)
   const replaces = only && others.length === 0 && isLost(view, only)
   return {
