@@ -8,12 +8,12 @@ export type Found =
   | { readonly kind: 'nothing' }
   /** The words name a group, but none of its commands. */
   | { readonly kind: 'group'; readonly group: GroupEntry; readonly commands: readonly Command[] }
-  /** `path` has the real names, never aliases, of the words that the user has typed for the command. */
+  /** The words name a command. `path` has the real names of its group and of the command, even if the user has typed aliases. */
   | { readonly kind: 'command'; readonly command: Command; readonly path: readonly string[] }
 
 export async function findCommand(words: readonly string[]): Promise<Found> {
   let found: Found = { kind: 'nothing' }
-  // Without a folder, yargs asks for the working directory, which may have been removed.
+  // '/' is passed as the folder, because yargs would otherwise ask for the working directory, which may have been removed.
   const tree = yargs([], '/').help(false).version(false).detectLocale(false).fail(false)
   for (const { name, load } of topCommands) {
     tree.command(name, false, {}, async () => {

@@ -24,7 +24,7 @@ const streams: Streams = {
   },
 }
 
-// Needed because Node exits with 0 when its event loop is empty, even if the command has not finished.
+// Reports that the process ends before its command has finished. Node would exit silently with 0 when its event loop is empty.
 function reportUnfinished(): void {
   process.stderr.write(
     'swarmctl: internal error: the command stopped before its end; check whether it was carried out\n',

@@ -25,7 +25,7 @@ export interface Streams {
   readonly stdin: Context['stdin']
   readonly stdout: Context['stdout']
   readonly stderr: Context['stderr']
-  /** only for streams that a reader can close */
+  /** see `Context.endWithReader`; set only if the output is a stream that its reader can close */
   readonly endWithReader?: Context['endWithReader']
   /** default: the machine's clock */
   readonly clock?: Clock
@@ -34,7 +34,9 @@ export interface Streams {
 /** Docker's exit code for a wrong flag. */
 const BAD_FLAG = 125
 
-/** A manager also closes the streams of a user who loses a right, so the client cannot tell that from a lost connection. */
+/**
+ * The message for a stream that was cut off. It names both causes, because a manager also closes the streams of a user who loses a right.
+ */
 const STREAM_CUT = 'the connection to the daemon was lost, or your rights have changed'
 
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
@@ -257,7 +259,7 @@ function makeContext(
   let client: ReturnType<Context['client']> | undefined
   let engine: ReturnType<Context['engine']> | undefined
   const connect = async (to: Address) => {
-    // A time limit alone must not keep the process alive.
+    // The timers of `clock` are for time limits, and do not keep the process alive. The timers of `waitClock` do.
     const clock = streams.clock ?? new SystemClock({ unref: true })
     const waitClock = streams.clock ?? new SystemClock()
     return new ApiClient(to, { apiVersion: environment.DOCKER_API_VERSION, as, note: warn, clock, waitClock })

@@ -1,5 +1,6 @@
 // `swarmctl context` manages the certificates of users. `docker context export` copies an existing context with its key, while
-// `swarmctl context export` makes a new key. To avoid confusion, it refuses the names of this machine's contexts.
+// `swarmctl context export` makes a new key. So that nobody confuses the two, swarmctl refuses to export under the name of a context that
+// exists on this machine.
 
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -86,7 +87,7 @@ async function notes(
 }
 
 async function newAdminNotes(client: ApiClient, name: string): Promise<readonly string[]> {
-  // The context is written already, so a failure here must not fail the command.
+  // An error is ignored: the context has already been written, and the list of users is needed only for a note.
   const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch(() => [])
   const others = users.map(({ Spec }) => Spec).filter(({ Name }) => Name !== name)
   const [nearest] = suggestions(

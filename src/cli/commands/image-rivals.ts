@@ -1,5 +1,5 @@
-// Explains why services would not run an image that was pushed to the nodes: a registry has another one with its tag, or a service is
-// pinned to another digest.
+// Explains why services would not run an image that was pushed to the nodes: a registry has a different image with the same tag, or a
+// service is pinned to another digest.
 
 import type { ServiceJson } from '../../api/docker-json.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
@@ -17,7 +17,7 @@ interface LocalImage {
   readonly RepoDigests?: readonly string[] | null
 }
 
-/** A cluster that needs `image push` often reaches no registry, and its firewall may silently drop the request. */
+/** Time limit for the registry's answer. A cluster that needs `image push` often has a firewall that silently drops the request. */
 const REGISTRY_WAIT_MS = 5_000
 const ADVICE = `${SERVICE.pullPolicy.label}=missing`
 
@@ -46,7 +46,7 @@ export async function rivalWarnings(context: Context, client: ApiClient, name: s
   return warnings
 }
 
-/** undefined if the registry lacks the image, refuses the user, or does not answer in time */
+/** The digest that the registry has for the image; undefined if the registry lacks the image, refuses the user, or answers too late. */
 async function registryDigest(context: Context, client: ApiClient, image: string): Promise<string | undefined> {
   const ended = new AbortController()
   try {

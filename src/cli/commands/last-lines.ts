@@ -75,7 +75,8 @@ async function read(context: Context, id: string): Promise<Found> {
     // The rights are checked first, because a refused request would be recorded in the audit log.
     if (!actions.includes('logs')) return { task, log: '' }
     const masked = actions.includes('deploy') ? '1' : undefined
-    // These lines end up in CI logs, so secrets must be masked. Lower roles may not ask for that: it would reveal which words are secrets.
+    // These lines end up in CI logs, so secrets must be masked. Roles below deployer may not ask for masking, because it would reveal which
+    // words are secrets. So they get no lines from a task that has secrets.
     if (!masked && task.Spec?.ContainerSpec?.Secrets?.length) return { task, log: '', isWithheld: true }
     const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })

@@ -13,7 +13,10 @@ import { transferText } from './volume/transfers.ts'
 
 const POLL_MS = 200
 
-/** @param name the node as the user has named it @throws {CliError} with the cause if the drain cannot end */
+/**
+ * @param name the node as the user has named it
+ * @throws {CliError} with the cause if the drain cannot end
+ */
 export async function followDrain(context: Context, nodeId: string, name: string): Promise<void> {
   const client = await context.client()
   const reader = new RetryingReader(context.clock)

@@ -24,7 +24,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
   const quiet = flags.on('quiet')
   const nodes = await client.json<NodeJson[]>('GET', '/nodes', { filters: flags.filters() })
   const info = nodes.length > 0 && !quiet ? await client.json<InfoJson>('GET', '/info') : {}
-  // Only swarmd reports this version. Without it, the table has the same columns as docker's.
+  // Only swarmd reports `SwarmdVersion`. If no node has one, that column is left out, as in docker's table.
   const haveVersions = nodes.some((node) => node.Description?.SwarmdVersion)
   const havePressure = nodes.some((node) => pressureOf(node) !== '')
   nodes.sort((a, b) => compareNatural(a.Description?.Hostname ?? '', b.Description?.Hostname ?? ''))
@@ -64,12 +64,12 @@ function nodeRow(node: NodeJson, info: InfoJson) {
     TLSStatus: tlsStatus(node, info),
     EngineVersion: node.Description?.Engine?.EngineVersion ?? '',
   }
-  // These are not among `fields`, so that --format json prints the same fields as docker.
+  // These two values are not in `fields`, so that --format json prints the same fields as docker.
   const own = { SwarmdVersion: node.Description?.SwarmdVersion ?? '', DiskPressure: pressureOf(node) }
   return row('*node.nodeContext', fields, own)
 }
 
-/** Empty for a node that is not ready, because its last report may be old. */
+/** The text about the node's nearly full disks. It is empty for a node that is not ready, because that node's last report may be old. */
 function pressureOf({ Status, Description }: NodeJson): string {
   return Status?.State === 'ready' ? (Description?.DiskPressure ?? []).map(spaceLeftText).join(', ') : ''
 }

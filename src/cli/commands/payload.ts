@@ -56,7 +56,10 @@ async function list(kind: PayloadKind, context: Context, flags: Flags): Promise<
   )
 }
 
-/** If the list is too large for one string, as it can be after an earlier version, it is streamed, so that users can still clean up. */
+/**
+ * Lists the secrets or configs. A cluster that ran an earlier version can have a list that is too large for one string. Such a list is read
+ * as a stream, so that users can still see what to remove.
+ */
 async function listed({ kind }: PayloadKind, context: Context, flags: Flags): Promise<SecretJson[]> {
   const client = await context.client()
   const request = ['GET', `/${kind}s`, { filters: flags.filters() }] as const

@@ -8,12 +8,12 @@ import type { Context } from '../command.ts'
 import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
 
-/** For a table column. "(all)" and "(none)" cannot be mistaken for stack names. */
+/** A user's stacks as a table cell. "(all)" and "(none)" cannot be mistaken for stack names. */
 export function stacksText({ AllStacks, Stacks }: RightsJson): string {
   return AllStacks ? '(all)' : Stacks.join(',') || '(none)'
 }
 
-/** For a sentence: "a deployer of the stack shop". */
+/** A user's rights as part of a sentence: "a deployer of the stack shop". */
 export function rightsText({ Role, AllStacks, Stacks, Logs }: RightsJson): string {
   if (Role === 'admin') return 'an admin'
   const listed = `the ${Stacks.length === 1 ? 'stack' : 'stacks'} ${Stacks.join(', ')}`
@@ -28,7 +28,10 @@ export function accessText(state: AccessState, until: string, nowMs: number): st
   return state === 'expired' ? `expired ${day}` : 'ended: the root certificate was replaced'
 }
 
-/** Explains the error "page not found", with which an older manager answers. @param lack what that version cannot do */
+/**
+ * Returns `answer`, but replaces an older manager's error "page not found" by the advice to upgrade.
+ * @param lack completes the sentence "a manager is of a version that …"
+ */
 export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer
@@ -42,7 +45,7 @@ export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promis
 export async function warnOfUnreachableManagers(context: Context): Promise<void> {
   const client = await context.client()
   const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes').catch((error: unknown) => {
-    // The caller may have just revoked their own access.
+    // An error is ignored, because the caller may have just revoked their own access.
     if (error instanceof CliError) return []
     throw error
   })

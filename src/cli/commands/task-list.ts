@@ -121,7 +121,7 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
       Ports: (task.Status.PortStatus?.Ports ?? []).flatMap((port) => publishedTexts(port, spec)).join(','),
     },
     {
-      // Extra fields for templates. `Error` and the JSON of a row stay the same as in Docker.
+      // Extra fields that only templates can use, so that the field `Error` and the JSON of a row stay the same as in Docker.
       Cause: causeLine(cause, 'with-output'),
       Reason: quoted(withCause(error, cause, 'with-output'), cause ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH),
     },

@@ -79,7 +79,7 @@ function changedStacks({ Name, AllStacks, Stacks = [] }: UserSpecJson, flags: Fl
   }
   const held = flags.changed('stack') ? named('stack') : Stacks
   const removed = named('stack-rm')
-  // A mistyped stack name is an error, because the user would otherwise keep the right unnoticed.
+  // A mistyped name in --stack-rm is an error, because otherwise nobody would notice that the user still has the stack.
   const unknown = removed.find((stack) => !held.includes(stack))
   if (unknown !== undefined) throw new CliError(`${Name} does not have the stack ${JSON.stringify(unknown)}`)
   return [...held.filter((stack) => !removed.includes(stack)), ...named('stack-add')]

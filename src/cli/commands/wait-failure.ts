@@ -22,7 +22,10 @@ export async function explainedFailure(
   return new CliError([said, ...(await lastLines(context, tasks.flat(), said))].join('\n'))
 }
 
-/** Counts failures of the current spec, and also any failure during the wait, because after a rollback the failed spec is an old one. */
+/**
+ * Finds the service's last failed task. Any failure during the wait counts, because after a rollback the spec that failed is no longer the
+ * current one. Earlier failures count only if the task has the current spec.
+ */
 async function failedTaskOf(context: Context, { id, name, sinceIndex }: AwaitedService): Promise<FailedTask[]> {
   const client = await context.client()
   const list = (more = {}) =>

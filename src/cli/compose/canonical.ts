@@ -220,7 +220,10 @@ export function absolute(directory: string, path: string): string {
   return isAbsolute(path) ? path : join(directory, path).replace(/(?<=.)\/+$/, '')
 }
 
-/** `stack config` prints the context as it is written. `contextFrom` keeps its folder when a later file adds other keys. */
+/**
+ * Converts `build` to the long form. The context path stays as written, because `stack config` prints it. Its base folder is stored in
+ * `contextFrom`, which, unlike `from`, survives the merge with a later file that sets only other keys of `build`.
+ */
 function build(node: Node, { directory }: CanonicalOptions): Node {
   const map = node.kind === 'map' ? node : mapNode(node.at, { context: textOf(node) })
   const folders = mapNode(node.at, { from: directory, contextFrom: map.entries.has('context') ? directory : undefined })
@@ -289,7 +292,7 @@ function ports(item: Node, size: StackSize): readonly Node[] {
 function longPort(item: MapNode, size: StackSize): readonly Node[] {
   const published = given(item, 'published')
   if (published?.kind !== 'scalar' || typeof published.value !== 'string') return [item]
-  // The variable in "${PORT}" may be unset.
+  // An empty value, as from "${PORT}" with an unset variable, counts as no published port.
   if (published.value === '')
     return [{ ...item, entries: new Map([...item.entries].filter(([key]) => key !== 'published')) }]
   const [, first, last] = /^([0-9]+)(?:-([0-9]+))?$/.exec(published.value) ?? []

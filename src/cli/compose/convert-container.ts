@@ -197,7 +197,7 @@ function deviceRequests(requests: readonly DeviceRequestModel[]): string | undef
 
 // ---- tmpfs ----
 
-/** A mount has a size in bytes; only the kernel takes a percentage. */
+/** Whether Swarm's mounts have a field for this tmpfs option. They have `mode`, and `size` in bytes but not as a percentage. */
 const isMountOption = (option: string) => /^(?:size=.*[^%]|mode=[0-7]+)$/.test(option)
 
 function splitTmpfs(text: string): { readonly target: string; readonly options: readonly string[] } {

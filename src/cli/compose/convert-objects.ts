@@ -124,7 +124,10 @@ function objects(stack: string, all: ReadonlyMap<string, FileObjectModel>) {
     }))
 }
 
-/** Returns a function that gives the contents of each object in base64. @param limitBytes the smallest size that is refused */
+/**
+ * Returns a function that gives the contents of each object in base64.
+ * @param limitBytes the smallest size that is refused
+ */
 function contentReader(kind: 'secret' | 'config', limitBytes: number): (object: FileObjectModel) => string {
   let totalBytes = 0
   return (object) => {

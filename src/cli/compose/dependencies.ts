@@ -9,7 +9,7 @@ import type { DependencyModel, ServiceModel } from './model.ts'
 import { ComposeError, type Position, place } from './node.ts'
 import { enabledBy } from './profiles.ts'
 
-/** Limited, because each hint searches all services. */
+/** Maximum number of missing dependencies whose warning suggests a similar name, because each suggestion searches all services. */
 const MOST_HINTS = 20
 
 type Services = ReadonlyMap<string, ServiceModel>

@@ -65,7 +65,7 @@ export function readDotEnv(path: string, lookup: Lookup, size: StackSize): Reado
 }
 
 interface WrittenValue {
-  /** '' if the value has no quotes. */
+  /** The quote character around the value; '' if there is none. */
   readonly quote: string
   readonly text: string
   /** A quoted value can have several lines. */

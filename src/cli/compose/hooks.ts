@@ -85,14 +85,15 @@ function labelOf({ image, keyAt, at, ...service }: ServiceModel, phase: HookPhas
   return { [phase === 'pre_start' ? PRE_START_LABEL : COMMAND_HOOKS[phase].label]: value }
 }
 
-/** Equal steps must give equal JSON, because any change of the label causes a new release. */
+/** Converts a step to the JSON in the service's label. Equal steps must give equal JSON, because a changed label causes a new release. */
 function stepJson(step: HookModel, serviceImage: string | undefined): PreStartJson {
   const variables = [...(step.environment ?? [])]
     .flatMap(([name, value]) => (value === null ? [] : [[name, value] as const]))
     .sort(([a], [b]) => compareText(a, b))
   return read.compact<PreStartJson>({
     command: step.command?.length ? step.command : undefined,
-    // `docker compose config` writes the service's image into each step. Such a step must get the service's digest.
+    // `docker compose config` writes the service's image into each step. That image is left out, so that the step uses the service's image
+    // with its pinned digest.
     image: (step.image !== serviceImage && step.image) || undefined,
     user: step.user || undefined,
     privileged: step.privileged || undefined,

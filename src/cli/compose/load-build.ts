@@ -9,7 +9,7 @@ export function loadBuild(service: MapNode, lookup: Lookup): BuildModel | undefi
   const map = mapIn(service, 'build')
   if (!map) return undefined
   const args = environment(map, 'args')
-  // An argument without a value and without a variable keeps the default of the Dockerfile.
+  // An argument without a value takes it from the variable of the same name. If that is unset too, the Dockerfile's default applies.
   const values = [...(args ?? [])].flatMap(([name, given]) => {
     const value = given ?? lookup(name)
     return value === undefined ? [] : [[name, value] as const]

@@ -26,7 +26,7 @@ export interface WatchModel {
   readonly action: WatchAction
   /** an absolute path */
   readonly path: string
-  /** undefined if the action copies nothing */
+  /** the path in the container; undefined if the action copies nothing */
   readonly target: string | undefined
   readonly include: readonly string[]
   readonly ignore: readonly string[]

@@ -28,7 +28,7 @@ export interface LoadSettings {
   /** Active profiles, in addition to those in COMPOSE_PROFILES. */
   readonly profiles?: readonly string[]
   readonly skipInterpolation?: boolean
-  /** Whether `build` is applied, and so causes no warning. */
+  /** Whether the command builds images (--build). If not, the key `build` causes a warning. */
   readonly isBuilding?: boolean
 }
 

@@ -5,7 +5,7 @@ import type { Node, Position } from './node.ts'
 
 export type Texts = readonly string[]
 export type Dictionary = ReadonlyMap<string, string>
-/** null: the variable has no value in the file or in the caller's environment. The container's image may set it. */
+/** Values of environment variables, by name. null: neither the file nor swarmctl's environment has a value; the image may still set one. */
 export type Environment = ReadonlyMap<string, string | null>
 
 export interface PortModel {
@@ -223,7 +223,7 @@ export interface ServiceModel {
   /** A size as written in the file, or "-1" for no limit. */
   readonly memswap_limit?: string
   readonly network_mode?: string
-  /** By key of the network. null: the service has no settings for this network. */
+  /** The service's settings for each network, by the network's key in the file; null if it has no settings for that network. */
   readonly networks?: ReadonlyMap<string, ServiceNetworkModel | null>
   readonly oom_kill_disable?: boolean
   readonly pid?: string
@@ -270,7 +270,7 @@ export interface BuildModel {
   readonly dockerfile?: string
   readonly dockerfile_inline?: string
   readonly args?: Environment
-  /** `args`, with the values that come from variables. */
+  /** Like `args`, but an argument without a value has the value of the variable of the same name, or is left out. */
   readonly argValues: Dictionary
   readonly additional_contexts?: Dictionary
   readonly cache_to?: Texts

@@ -18,7 +18,7 @@ import { type Mark, YamlProblem } from './yaml/text-cursor.ts'
 
 export interface YamlLimits {
   readonly bytes: number
-  /** Keys and values, with each alias counted as a copy of its anchor. */
+  /** The maximum number of keys and values. Each alias counts as a copy of its anchor. */
   readonly nodes: number
 }
 
@@ -56,7 +56,7 @@ export function parseYaml(text: string, file: string, limits: YamlLimits = COMPO
     }
   } catch (error) {
     if (!(error instanceof YamlProblem)) throw error
-    // Docker reads only the first document, so a file with anything else after it works there.
+    // A syntax error after the first document is not fatal, because Docker reads only the first document and accepts such a file.
     if (!root || isNull(root))
       throw new ComposeError(builder.position(error.at), `yaml: ${error.message}${hiddenSpace(text, error.at)}`)
     count++
@@ -231,7 +231,10 @@ function mergeInto(entries: Map<string, Entry>, source: Node): void {
   else for (const [key, entry] of source.entries) if (!entries.has(key)) entries.set(key, entry)
 }
 
-/** A text that does not have the type of its tag, as in `!!bool yes`, is read without the tag, and validated later by its key. */
+/**
+ * Determines a scalar's value from its text and tag. If the text does not have the tag's type, as in `!!bool yes`, the tag is ignored; the
+ * value is checked later against the type that its key requires.
+ */
 function scalarOf(text: string, isPlain: boolean, tag: string | undefined): Resolved {
   if (tag === undefined) return isPlain ? resolvePlain(text) : { value: text }
   const type = tag.startsWith(YAML_TAG) ? tag.slice(YAML_TAG.length) : 'str'

@@ -18,7 +18,7 @@ export interface ScalarShape {
 export interface ListShape {
   readonly kind: 'list'
   readonly items: Shape
-  /** A repeated item counts once, as in Compose. */
+  /** Whether duplicate items are dropped, as in Compose. */
   readonly isUnique: boolean
 }
 

@@ -25,7 +25,10 @@ interface Problem {
   readonly at: Position
 }
 
-/** @param path the path of `root` in its file @throws {ComposeError} for the most deeply nested error */
+/**
+ * @param path the path of `root` in its file
+ * @throws {ComposeError} for the most deeply nested error
+ */
 export function validate(root: Node, shape: Shape, path: readonly string[] = []): void {
   const problems = check(root, shape, path)
   let worst = problems[0]

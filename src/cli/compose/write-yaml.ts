@@ -27,7 +27,7 @@ function block(value: YamlMap | readonly YamlValue[], depth: number): string {
     .join('')
 }
 
-/** A key of this length or more gets a question mark, because YAML limits the length of keys without one. */
+/** A key of this length or more is written in YAML's explicit form, `? key`, because YAML limits the length of ordinary keys. */
 const LONGEST_SIMPLE_KEY = 1024
 
 const writtenKey = (key: string, pad: string) => (key.length < LONGEST_SIMPLE_KEY ? key : `? ${key}\n${pad}`)
@@ -96,7 +96,7 @@ function styleOf(text: string, isKey: boolean): 'plain' | 'single' | 'double' | 
 
 const OLD_BOOLEAN = /^(?:y|Y|yes|Yes|YES|on|On|ON|n|N|no|No|NO|off|Off|OFF)$/
 const BASE_60 = /^[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?$/
-/** docker reads such a text as a time. */
+/** Matches texts that docker's YAML parser would read as a time if they had no quotes. */
 const TIME =
   /^\d{4}-\d\d?-\d\d?(?:[Tt]\d\d?:\d\d?:\d\d?(?:[.,]\d+)?(?:Z|[-+]\d\d:\d\d)| \d\d?:\d\d?:\d\d?(?:[.,]\d+)?)?$/
 

@@ -145,7 +145,10 @@ function fromContext(name: string, config: DockerConfig): Address {
   return { ...first, others: otherManagers(first.host, meta.Metadata?.[MANAGERS_KEY]) }
 }
 
-/** Returns none if `docker context update` has changed the context's host, because the context may now mean another cluster. */
+/**
+ * The addresses of the context's other managers. Returns none if `host` is not among the listed managers: `docker context update` has then
+ * changed the host, and the context may now mean another cluster.
+ */
 function otherManagers(host: string, listed: unknown): readonly string[] {
   if (!Array.isArray(listed) || !listed.includes(host)) return []
   const isOther = (one: unknown): one is string => typeof one === 'string' && one !== host && isApiAddress(one)

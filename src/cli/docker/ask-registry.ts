@@ -30,10 +30,13 @@ const MANIFESTS = [
   'application/vnd.oci.image.manifest.v1+json',
   'application/vnd.oci.image.index.v1+json',
 ].join(', ')
-/** Debian and Alpine; Red Hat; macOS */
+/** The system's CA bundle on Debian and Alpine, on Red Hat, and on macOS. */
 const TRUST_FILES = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/cert.pem']
 
-/** This machine's network and certificates. @param registryAuth an X-Registry-Auth header, or '' */
+/**
+ * This machine's network and certificates.
+ * @param registryAuth an X-Registry-Auth header, or ''
+ */
 export function localAccess(
   { config, environment }: { readonly config: DockerConfig; readonly environment: Environment },
   registryAuth: string,

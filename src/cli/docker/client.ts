@@ -34,7 +34,7 @@ export interface ClientOptions {
   /** called once before the first change if the daemon is a Docker Engine (see engine-swarm.ts) */
   readonly note: (text: string) => void
   readonly clock: Clock
-  /** for waits that must keep the process alive; default: `clock` */
+  /** a clock whose timers keep the process alive, for pauses between attempts; default: `clock` */
   readonly waitClock?: Clock
 }
 
@@ -57,7 +57,7 @@ export class ApiClient {
 
   /** The API version in use, such as "1.41". */
   async version(): Promise<string> {
-    // Every request asks for the version first, so none is sent before the daemon has confirmed `as`.
+    // Every request calls `version` first. So waiting here ensures that none is sent before the daemon has confirmed that it supports --as.
     if (this.#as !== undefined) await this.#greet()
     if (this.#forced) return this.#forced
     const offered = (await this.#greet())['api-version']
@@ -75,7 +75,10 @@ export class ApiClient {
     return this.#greeting
   }
 
-  /** An older swarmd, or a Docker Engine, would ignore the header and act with the admin's own rights. */
+  /**
+   * The error for a daemon that has not confirmed --as. An older swarmd or a Docker Engine would ignore --as and use the admin's own
+   * rights.
+   */
   #notHonoured(response: WholeAnswer): CliError {
     if (response.statusCode !== 200) return refused(response, response.body.trim())
     return new CliError(

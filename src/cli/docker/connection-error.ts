@@ -32,7 +32,7 @@ function explained(host: string, error: unknown): ConnectionError {
     )
   }
   if (ABSENT.has(code)) return new ConnectionError(unreachableText(host, thisMachine()))
-  // The answer may come from a refused ssh login, or from a start-up file of the remote shell.
+  // The answer is not HTTP. Its text is shown, because it may come from a refused ssh login or a start-up file of the remote shell.
   if (code === 'HPE_INVALID_CONSTANT') {
     return new ConnectionError(`error during connect: ${host} does not speak HTTP, it says: ${answered(error)}`)
   }

@@ -16,6 +16,6 @@ export function contextTlsFolder(directory: string, name: string): string {
   return join(directory, 'contexts', 'tls', hashed(name), 'docker')
 }
 
-/** Every command loads this file, but only one with a context needs node:crypto, which is slow to load. */
+/** node:crypto is loaded only here, because it is slow to load, and only commands that use a context need it. */
 const hashed = (name: string): string =>
   process.getBuiltinModule('node:crypto').createHash('sha256').update(name).digest('hex')

@@ -12,7 +12,7 @@ import { firstJsonValue, JsonFields } from './go-json.ts'
 
 const PREFIX = 'docker-credential-'
 const NOT_FOUND = 'credentials not found in native keychain'
-/** The user's name in an answer whose secret is an identity token. */
+/** A helper answers with this user name if the secret in its answer is an identity token instead of a password. */
 const TOKEN_USER = '<token>'
 const MAX_ANSWER_BYTES = 1024 * 1024
 

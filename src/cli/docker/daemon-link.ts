@@ -1,4 +1,4 @@
-// Sends HTTP requests to the daemon at one address, and ends those that it leaves unanswered.
+// Sends HTTP requests to the daemon at one address, and aborts requests that the daemon does not answer.
 
 import { type ClientRequest, IncomingMessage, request } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
@@ -46,7 +46,7 @@ export class DaemonLink {
     this.#address = address
     this.#isTls = address.tls !== undefined
     this.#clock = clock
-    // Pings have their own target, so that they never queue behind the requests that they watch.
+    // Pings do not share connections with other requests, so that they never queue behind the requests that they watch.
     let pinged: Promise<RequestTarget> | undefined
     this.#probe = new LivenessProbe(clock, async (signal) => {
       pinged ??= this.#newTarget()

@@ -26,9 +26,9 @@ const TEXT_SETTINGS = [
 
 export interface DockerConfig extends Readonly<Partial<Record<(typeof TEXT_SETTINGS)[number], string>>> {
   readonly directory: string
-  /** by the registry's name or URL */
+  /** logins, by the registry's name or URL */
   readonly auths?: ReadonlyMap<string, RegistryLogin>
-  /** by the registry's name; '' turns `credsStore` off for this registry */
+  /** the credential helper for each registry, by the registry's name; '' turns `credsStore` off for that registry */
   readonly credHelpers?: ReadonlyMap<string, string>
 }
 

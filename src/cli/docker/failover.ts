@@ -23,7 +23,7 @@ export class Failover {
   readonly #clock: Clock
   #chosen: Promise<DaemonLink> | undefined
 
-  /** @param waitClock for the pauses between attempts, in which nothing else may keep the process alive */
+  /** @param waitClock times the pauses between attempts. Its timers must keep the process alive, because nothing else may do so then. */
   constructor(address: Address, clock: Clock, waitClock: Clock) {
     this.#links = [address.host, ...(address.others ?? [])].map((host) => new DaemonLink({ ...address, host }, clock))
     this.#clock = waitClock
@@ -46,12 +46,15 @@ export class Failover {
     return { statusCode, statusMessage, headers, body: await readAll(response) }
   }
 
-  /** @returns undefined if the request must be sent again */
+  /**
+   * Sends the request once, to the chosen manager.
+   * @returns the answer; undefined if the request must be sent again
+   */
   async #attempt(request: ApiRequest, mayRepeat: boolean): Promise<IncomingMessage | Duplex | undefined> {
     const choice = this.#chosen ?? this.#choose()
     const link = await choice
     let isSent = false
-    // A stream cannot be read a second time.
+    // A request whose body is a stream is never repeated, because the stream cannot be read a second time.
     const isRepeatable = (): boolean =>
       mayRepeat &&
       !request.signal?.aborted &&
@@ -106,7 +109,10 @@ export class Failover {
     return this.#chosen
   }
 
-  /** A refusal counts as an answer: another manager would accept a revoked certificate only if it has not learned of the revocation. */
+  /**
+   * Pings a manager, and resolves with its link if it answers. A refusal counts as an answer, so that a client with a revoked certificate
+   * does not move on to a manager that has not yet learned of the revocation.
+   */
   readonly #greet = async (link: DaemonLink, signal: AbortSignal): Promise<DaemonLink> => {
     const answer = await link.send({ method: 'GET', path: '/_ping', signal })
     if (!(answer instanceof IncomingMessage)) return link

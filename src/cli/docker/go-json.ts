@@ -31,12 +31,12 @@ export class JsonFields {
     this.#fields = new Map(this.#entries(value, what).map(([name, each]) => [name.toLowerCase(), each]))
   }
 
-  /** in lower case */
+  /** The names of the fields, in lower case. */
   names(): readonly string[] {
     return [...this.#fields.keys()]
   }
 
-  /** '' if the field is absent */
+  /** The value of a text field; '' if the field is absent. */
   text(name: string): string {
     return this.#text(this.#fields.get(name.toLowerCase()), name)
   }

@@ -4,7 +4,10 @@
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 const BEAT_MS = 20_000
-/** Timer ticks ("beats") are counted instead of elapsed time, so that a pause of this process, as after Ctrl-Z, counts as one beat. */
+/**
+ * The number of timer ticks ("beats") without an answer after which the daemon counts as frozen. Ticks are counted instead of elapsed time,
+ * so that a pause of this process, as after Ctrl-Z, counts as only one beat.
+ */
 const SILENT_BEATS = 6
 export const SILENCE_MS: number = BEAT_MS * SILENT_BEATS
 

@@ -38,7 +38,10 @@ function fromVariable({ environment, stderr }: Settings, server: string): Regist
   }
 }
 
-/** Stricter than config.json: any field but `auths` and `auth` makes the variable invalid. @throws {ValueError} */
+/**
+ * Parses the logins in DOCKER_AUTH_CONFIG. Unlike in config.json, any field other than `auths` and `auth` is an error.
+ * @throws {ValueError}
+ */
 function loginsInVariable(text: string): ReadonlyMap<string, RegistryLogin> {
   const { value, rest } = firstJsonValue(text)
   const problems: string[] = []
@@ -69,7 +72,7 @@ async function fromStore({ config, environment, stderr }: Settings, server: stri
   return { registrytoken: inFile.registrytoken ?? '', ...(await askHelper(helper, server, environment, stderr)) }
 }
 
-/** Old versions of Docker stored a registry as a URL. */
+/** The login for `server` in config.json. Entries are also matched by host, because old versions of Docker stored a registry as a URL. */
 function fromFile({ auths = new Map() }: DockerConfig, server: string): RegistryLogin {
   return auths.get(server) ?? [...auths].find(([name]) => registryHost(name) === server)?.[1] ?? {}
 }

@@ -31,7 +31,7 @@ interface Answer {
 interface Question {
   readonly accept?: string
   readonly authorization?: string | undefined
-  /** makes the request a POST */
+  /** a form to send as the body, which makes the request a POST */
   readonly form?: URLSearchParams
 }
 

@@ -3,7 +3,7 @@
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { type ApiClient, DaemonError } from './client.ts'
 
-/** undefined for an admin, and for a daemon that has no roles. */
+/** The user's role; undefined for an admin, and for a daemon that has no roles. */
 export async function restrictedRole(client: ApiClient): Promise<string | undefined> {
   try {
     const { Role } = await client.json<WhoamiJson>('GET', '/swarmd/whoami')

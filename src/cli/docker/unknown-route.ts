@@ -7,7 +7,10 @@ export function isUnknownRoute(error: unknown): boolean {
   return error instanceof DaemonError && error.message.endsWith('page not found')
 }
 
-/** The same for a request that every role may send. A daemon refuses unknown requests to non-admins with "may not administer". */
+/**
+ * Like `isUnknownRoute`, for a request that every role may send. There, "may not administer" also means an unknown route, because a daemon
+ * refuses unknown requests of non-admins with this text.
+ */
 export function isUnknownOpenRoute(error: unknown): boolean {
   return isUnknownRoute(error) || (error instanceof DaemonError && error.message.includes('may not administer'))
 }

@@ -59,7 +59,7 @@ export async function openBuildSite(
       )
     })
   const builder = await findBuilder(context.environment, async () => (await restrictedRole(client)) === undefined)
-  // Another platform needs emulation, which is slow, and which many builders lack.
+  // The builder's own platform is preferred if the cluster has it. Any other needs emulation, which is slow and which many builders lack.
   const platform = Platforms.includes(builder.platform) ? builder.platform : (Platforms[0] ?? builder.platform)
   return { context, client, stack, builder, platform, isQuiet }
 }
@@ -128,7 +128,8 @@ async function runBuild(
 ): Promise<Pick<BuiltVariant, 'id' | 'content'>> {
   if (!isQuiet) context.stderr.write(`Building ${service} for ${platform}\n`)
   const repository = builtRepository(stack, service)
-  // A unique tag: another build may move a shared one, and with containerd's store, --iidfile can give an id that the engine lacks.
+  // The result is found by a unique tag. Another build could move a shared tag, and with containerd's image store, --iidfile can give an id
+  // that the engine does not know.
   const own = `${repository}:new-${new SystemRandom().id()}`
   const words = [
     ...(builder.hasBuildx ? ['buildx', 'build', '--load'] : ['build']),

@@ -38,13 +38,13 @@ interface Version {
 }
 
 const KEPT_CHARACTERS = 4 * 1024 * 1024
-/** From this version on, docker has BuildKit only through buildx. */
+/** From this major version on, the docker CLI can use BuildKit only through buildx. */
 const FIRST_WITHOUT_BUILDKIT = 23
 const THIS_MACHINE: Environment = { DOCKER_HOST: '', DOCKER_TLS: '', DOCKER_TLS_VERIFY: '', DOCKER_CONTEXT: 'default' }
 
 /**
- * Finds the engine that `docker build` would use. DOCKER_HOST and contexts also select the cluster, so if they point to a swarmd, this
- * machine's engine is preferred.
+ * Finds the engine that `docker build` would use. Users also set DOCKER_HOST or a context to select the cluster. So if these point to a
+ * swarmd, the build runs on this machine's engine instead, if there is one.
  * @param mayUseCluster whether the cluster lets the user build on a manager
  * @throws {CliError} if no engine answers
  */
@@ -104,7 +104,10 @@ export async function runDocker(
   }
 }
 
-/** @returns what docker prints @throws {CliError} with docker's message */
+/**
+ * @returns what docker prints
+ * @throws {CliError} with docker's message
+ */
 export async function mustDocker({ environment }: Builder, words: readonly string[], run?: DockerRun): Promise<string> {
   const { isOk, stdout, output } = await runDocker(environment, words, run)
   if (!isOk) throw new CliError(`docker ${words.slice(0, 2).join(' ')} failed: ${output.trim()}`)

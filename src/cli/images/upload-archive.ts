@@ -19,7 +19,10 @@ export interface SavedImage {
   readonly paths: readonly string[]
 }
 
-/** @param diffIds the DiffIDs of the image's layers @throws {CliError} if the file lacks a part of the image, or the image is too large */
+/**
+ * @param diffIds the DiffIDs of the image's layers
+ * @throws {CliError} if the file lacks a part of the image, or the image is too large
+ */
 export async function readSavedImage(file: string, diffIds: readonly string[]): Promise<SavedImage> {
   const [sizes, links, documents] = [new Map<string, number>(), new Map<string, string>(), new Map<string, Buffer>()]
   for await (const { header, body } of entriesOf(file)) {

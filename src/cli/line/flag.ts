@@ -31,7 +31,7 @@ export interface Flag {
   readonly complete?: readonly string[] | ObjectKind | LabelChoice
 }
 
-/** `release` completes a stack's name first, and then the numbers of its releases */
+/** The kinds of objects whose names completion can offer. For `release`, it offers stack names first, then that stack's release numbers. */
 export type ObjectKind =
   | 'node'
   | 'service'
@@ -44,7 +44,7 @@ export type ObjectKind =
   | 'stack'
   | 'release'
 
-/** The settings of a scope, as `NAME=VALUE` or only by name. */
+/** Makes completion offer the `io.swarmctl.*` labels that are valid in `scope`: as `NAME=VALUE`, or only their names. */
 export interface LabelChoice {
   readonly scope: Scope
   readonly withValues: boolean

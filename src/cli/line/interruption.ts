@@ -1,4 +1,4 @@
-/** Ctrl-C for one command. It ends the program as usual, unless the command has asked for the signal. */
+/** Handles Ctrl-C for one command. Ctrl-C ends the program as usual, unless the command has called `signal`: then it aborts that signal. */
 export class Interruption {
   #controller: AbortController | undefined
   readonly #abort = (): void => this.#controller?.abort()

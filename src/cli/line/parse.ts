@@ -23,7 +23,7 @@ export interface Parsed {
   readonly helpWanted: boolean
 }
 
-/** yargs must not change a name or a value, and a value may begin with a dash. */
+/** Parser settings that make yargs behave like pflag: names and values stay as they were typed, and a value may begin with a dash. */
 const LIKE_PFLAG = {
   'boolean-negation': false,
   'camel-case-expansion': false,

@@ -23,12 +23,12 @@ export interface ActionRunnerOptions {
 
 type FileAction = Extract<PageAction, { readonly file: string }>
 
-/** as a shell reports a command that Ctrl-C has ended */
+/** The exit code that a shell reports for a command that Ctrl-C has ended. */
 const INTERRUPTED = 130
 
 export class ActionRunner {
   readonly #options: ActionRunnerOptions
-  /** the newest plans, by the digest of their actions */
+  /** the contents of the newest plan files, by a digest of the page's action; a `deploy` action applies the plan that was stored for it */
   readonly #plans = new Map<string, Buffer>()
   #running = 0
 

@@ -43,7 +43,10 @@ export class Connection {
     this.session = { connection, flags: isImplied ? others : this.fixedFlags, version: VERSION }
   }
 
-  /** A client never recovers from a failed first ping or a frozen daemon, so after such an error the next request gets a new client. */
+  /**
+   * Calls `request` with the API client. A client never recovers from a failed first ping or a frozen daemon, so after such an error the
+   * next request gets a new client.
+   */
   async use<T>(request: (client: ApiClient) => Promise<T>): Promise<T> {
     const client = this.#client
     let isGreeted = false

@@ -3,12 +3,18 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 
-/** A site can make its own name resolve to 127.0.0.1 (DNS rebinding). Any port is accepted, because an ssh tunnel may use another. */
+/**
+ * Whether the Host header names this machine's loopback. This stops DNS rebinding, where a site makes its own name resolve to 127.0.0.1.
+ * Any port is accepted, because an ssh tunnel may use a different one.
+ */
 export function isOwnHost({ host = '' }: IncomingHttpHeaders): boolean {
   return /^(localhost|127\.0\.0\.1|\[::1\])(:\d{1,5})?$/i.test(host)
 }
 
-/** `none` means that the user has typed the address. `same-site` is refused, because it includes other ports of this host. */
+/**
+ * Whether the request comes from the page itself, or from an address that the user has typed (`Sec-Fetch-Site: none`). `same-site` is
+ * refused, because it includes other ports of this host.
+ */
 export function isOwnOrigin({ host, origin, 'sec-fetch-site': site = 'none' }: IncomingHttpHeaders): boolean {
   return (origin === undefined || origin === `http://${host}`) && (site === 'none' || site === 'same-origin')
 }

@@ -1,5 +1,5 @@
-// Opens the user's browser. Every user of a machine can read the arguments of a process, so the browser gets a private file, which
-// redirects to the page.
+// Opens the user's browser. The page's address is secret, and every user of a machine can read the arguments of a process. So the browser
+// gets the path of a private file instead, which redirects to the page.
 
 import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

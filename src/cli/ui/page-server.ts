@@ -23,7 +23,7 @@ export interface PageServerOptions extends StreamSources {
 }
 
 const HEADERS = {
-  // xterm.js and uPlot set inline styles.
+  // The policy allows inline styles, because xterm.js and uPlot set them.
   'Content-Security-Policy':
     "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
   'Cache-Control': 'no-store',
@@ -40,7 +40,10 @@ const TOKEN_BYTES = 24
 export class PageServer {
   readonly #options: PageServerOptions
   readonly #token: string
-  /** A one-time path that leads to the page. It is for the file that `openBrowser` writes, which has another origin. */
+  /**
+   * A secret path that leads to the page once. The redirect file of `openBrowser` needs it, because that file has another origin than the
+   * page.
+   */
   #ticket: string | undefined
   readonly #http = createServer((request, response) => void this.#answer(request, response))
   readonly #sockets = new WebSocketServer({

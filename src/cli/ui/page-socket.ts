@@ -23,7 +23,7 @@ export class PageSocket {
     return this.#closed.signal
   }
 
-  /** @returns a text message as a string; undefined after the last message */
+  /** @returns the next message: a string for a text message, a Buffer for a binary one; undefined after the last message */
   async receive(): Promise<string | Buffer | undefined> {
     const next = await this.#messages.next().catch(() => undefined)
     if (!next || next.done) return undefined

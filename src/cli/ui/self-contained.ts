@@ -62,7 +62,10 @@ function nodesAt(node: Node | undefined, [key, ...rest]: readonly string[]): rea
   return children.flatMap((child) => nodesAt(child, rest))
 }
 
-/** These paths are visible only in the loaded file, where variables have their defaults and relative paths are absolute. */
+/**
+ * Describes the first use of a local path: a relative mount, or the file of a seccomp profile. The loaded model is searched instead of the
+ * text, because only there variables have their defaults and relative paths are resolved.
+ */
 function localUse({ services }: ComposeModel): string | undefined {
   for (const [name, { volumes = [], security_opt: options = [], keyAt, at }] of services) {
     const where = (key: string): string => `${place(keyAt.get(key) ?? at)}: service ${name}`

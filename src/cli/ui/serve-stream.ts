@@ -21,7 +21,7 @@ export interface StreamSources {
 
 export const NOT_READABLE = 'the page may not read this part of the API'
 
-/** An overview has a line at least every 10 s. */
+/** After this much silence, the overview stream counts as broken. A working manager sends a line at least every 10 s. */
 const OVERVIEW_SILENCE_MS = 15_000
 
 /** Never rejects. */

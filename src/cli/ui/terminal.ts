@@ -32,10 +32,10 @@ export async function runTerminal(
   const output: AsyncIterableIterator<Buffer> = shell[Symbol.asyncIterator]()
   const resize = async ({ rows, columns }: TerminalSize): Promise<void> => {
     const query = { h: String(rows), w: String(columns) }
-    // The engine refuses the size of a shell that has just ended.
+    // An error is ignored, because the engine refuses to resize the terminal of a shell that has just ended.
     await client.text('POST', `${exec}/resize`, { query, headers: CLUSTER_VIEW, signal: socket.closed }).catch(() => {})
   }
-  // A task that hangs must not block the closing of a terminal, or Ctrl-C.
+  // Limits the wait for the shell to end, so that a task that hangs blocks neither the closing of a terminal nor Ctrl-C.
   const late = new AbortController()
   const giveUp = (): void => {
     const timer = clock.setTimer(HANG_UP_MS, () => late.abort())
@@ -124,7 +124,7 @@ async function hangUp(
   exec: string,
   signal: AbortSignal,
 ): Promise<void> {
-  // If the shell has ended, its process id may belong to another process.
+  // No signal is sent if the shell has ended, because its process id may then belong to another process.
   if (!(await inspect(client, exec, signal)).Running) return
   const kill = await createExec(client, taskId, `kill -HUP ${pid}`, {}, signal)
   await client.text('POST', `${kill}/start`, { headers: CLUSTER_VIEW, body: { Detach: true }, signal })

@@ -19,7 +19,9 @@ import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
 
 export interface ImageOptions {
-  /** Whether to ask the registry for the digest. The engine sends the request; for a deployer, swarmctl does. */
+  /**
+   * Whether to ask the registry for the digest. Normally the daemon's engine asks; for a user with the role deployer, swarmctl asks itself.
+   */
   readonly query: boolean
   /** The X-Registry-Auth header; '' without credentials. */
   readonly registryAuth: string
@@ -102,10 +104,12 @@ async function lookUp(
     return { kind: 'found', distribution }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    // The role is checked because an engine also answers 403 if the registry denies access. Roles below deployer cannot change images.
+    // A deployer may not use the engine, so swarmctl asks the registry itself. The status 403 alone does not show this case, because an
+    // engine also answers 403 if the registry denies access. Roles below deployer cannot change images.
     if (error instanceof DaemonError && error.status === 403 && (await restrictedRole(client)) === 'deployer')
       return await lookUpHere(context, image, registryAuth)
-    // Without a login, the image may exist only on the nodes, and Docker's text is enough. With a login, the user needs the cause.
+    // The cause is shown only if the user has a registry login. Without one, the image may exist only on the nodes, and Docker's warning is
+    // enough.
     const cause = error.message.replace(/^Error response from daemon: /, '')
     return { kind: 'failed', cause, explanation: registryAuth === '' ? '' : `Cause: ${cause}\n` }
   }

@@ -108,7 +108,7 @@ function replicas(service: ServiceJson): string {
 }
 
 interface PortRange {
-  /** '' means all addresses. */
+  /** The address on which the ports are published; '' means all addresses. */
   readonly address: string
   readonly published: readonly [number, number]
   readonly target: readonly [number, number]

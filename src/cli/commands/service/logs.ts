@@ -19,7 +19,10 @@ import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { frames, STDERR } from '../../output/frames.ts'
 
-/** Where the logs are. `paths` has two entries if only the nodes can tell whether `target` was a service or a task. */
+/**
+ * Where to request the logs. `paths` are API paths, tried in order. There are two if the store does not know the name that the user gave,
+ * so that it may mean a removed service or a removed task.
+ */
 interface Target {
   readonly paths: readonly string[]
   readonly tty: boolean
@@ -28,7 +31,9 @@ interface Target {
   readonly unknown?: string
 }
 
-/** A follower relays the logs from the leader, and aborts the client's stream if the leader's stream ends early. */
+/**
+ * The message for a log stream that broke off. A follower relays logs from the leader, and aborts them if the leader's stream ends early.
+ */
 const LOGS_CUT =
   'the connection to the daemon was lost, or your rights have changed, or the leader has changed: run the command again'
 
@@ -79,7 +84,7 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
   }
 }
 
-/** A daemon that does not know a filter sends all lines. */
+/** Throws if the daemon does not support --grep or --until, because it would ignore the filter and send all lines. */
 function requireHonoured(body: IncomingMessage, flags: Flags): void {
   const ignoresGrep = flags.text('grep') !== '' && body.headers[GREP_HEADER] === undefined
   const ignoresUntil = flags.text('until') !== '' && isDockerEngine(String(body.headers.server))
@@ -134,8 +139,9 @@ async function findTarget(client: ApiClient, target: string): Promise<Target> {
 }
 
 /**
- * Finds a task by its service and slot ("web.2"), or also by the beginning of its id ("web.2.k3f").
- * @returns the service's name if it has no such task; undefined if `target` has neither form, or there is no such service
+ * Finds a task by its service and slot ("web.2"), optionally followed by the beginning of the task's id ("web.2.k3f").
+ * @returns the task; the service's name if the service has no such task; undefined if `target` has neither form, or there is no such
+ *   service
  */
 async function taskOfSlot(client: ApiClient, target: string): Promise<TaskJson | string | undefined> {
   const [, name, slot, id = ''] = /^(.+?)\.(\d+)(?:\.([a-z0-9]+))?$/.exec(target) ?? []
@@ -149,7 +155,7 @@ async function taskOfSlot(client: ApiClient, target: string): Promise<TaskJson |
 /** The slot's running task, or else its newest task. Only tasks whose id begins with `id` are considered. */
 export function latestOfSlot(tasks: readonly TaskJson[], slot: number, id = ''): TaskJson | undefined {
   const own = tasks.filter(({ Slot = 0, ID }) => Slot === slot && ID.startsWith(id)).toSorted(newestFirst)
-  // A task on a lost node keeps the state `running`, but is no longer wanted.
+  // Tasks that are still wanted come first, because a task on a lost node keeps the state `running` after it has been replaced.
   const running = own.filter(({ Status }) => Status.State === 'running')
   const isWanted = ({ DesiredState }: TaskJson): boolean => DesiredState === 'running' || DesiredState === 'complete'
   return running.find(isWanted) ?? own.find(isWanted) ?? running[0] ?? own[0]
@@ -247,7 +253,7 @@ export class LineFormat {
     return `${serviceName}.${slot}${suffix}@${nodeName}${' '.repeat(Math.max(0, this.#width - slot.length))}`
   }
 
-  /** A task of a crash loop may be deleted from the store before its lines arrive. */
+  /** The task's slot, or '?' if the task is gone: in a crash loop, a task may be deleted from the store before its lines arrive. */
   async #slotOf(taskId: string): Promise<string> {
     const task = await orUndefined(this.#client.json<TaskJson>('GET', `/tasks/${taskId}`))
     return task ? String(task.Slot ?? 0) : '?'

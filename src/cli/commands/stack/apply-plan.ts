@@ -1,4 +1,5 @@
-// Applies a plan request by request, as Docker's client does: for imports, Docker Engines and clusters without releases.
+// Applies a plan with one request for each object, as Docker's client does. `swarm import` uses this, and so does `stack deploy` if the
+// daemon is a Docker Engine or the cluster has no releases.
 
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'

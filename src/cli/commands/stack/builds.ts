@@ -38,8 +38,8 @@ export async function buildImages(
 }
 
 /**
- * A saved plan has the names of its built images, but not the images. So they are built again, and must be identical.
- * @returns a function that sends them
+ * Builds the images of a saved plan again, because the plan has only their names. Each must turn out identical to the planned image.
+ * @returns a function that sends the images to the nodes
  */
 export async function buildPlannedImages(
   context: Context,

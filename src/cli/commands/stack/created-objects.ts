@@ -15,7 +15,7 @@ import { tryToRemove } from './remove-objects.ts'
 const UNUSED_ATTEMPTS = 50
 const UNUSED_POLL_MS = 200
 
-/** What one deployment has created. It knows the objects by id, because another deployment may use the same names. */
+/** The objects that one deployment has created. They are remembered by id, because another deployment may use the same names. */
 export class CreatedObjects {
   readonly #context: Context
   readonly #client: ApiClient
@@ -56,7 +56,7 @@ export class CreatedObjects {
     }
   }
 
-  /** The tasks of a removed service use its networks until the managers have stopped them. */
+  /** Retries while tasks use the object, because the tasks of a removed service stay on its networks until they are stopped. */
   async #removeOnceUnused(object: Removal): Promise<string | undefined> {
     for (let attempt = 1; ; attempt++) {
       const error = await tryToRemove(this.#client, object)
@@ -114,14 +114,17 @@ export function announceObject(
   )
 }
 
-/** The secret or config of an action, with the name and the labels of its version. */
+/**
+ * The spec of the secret or config that a planned action refers to. Its name in the cluster (`Name`) can differ from the wanted name
+ * (`Base`); a label then records the wanted name.
+ */
 export function payloadSpec(desired: DesiredStack, { Kind, Name, Base = '' }: PlannedAction): SecretSpec {
   const spec = (Kind === 'secret' ? desired.secrets : desired.configs).find((one) => one.Name === Base)
   if (!spec) throw new Error(`the plan has a ${Kind} ${Name} that nobody wants`)
   return { ...spec, Name, Labels: payloadLabels({ ...spec, Name: Base }, Name) }
 }
 
-/** A lost connection is not a refusal, because the daemon may have applied the request. */
+/** Whether the request was certainly refused. A lost connection does not count, because the daemon may have applied the request. */
 export function isRefusal(error: unknown): error is CliError {
   return error instanceof CliError && !(error instanceof ConnectionError)
 }

@@ -26,7 +26,7 @@ export interface DesiredStack {
   /** Sorted by name. */
   readonly services: readonly WantedService[]
   readonly prune: boolean
-  /** the setting in the Compose files */
+  /** whether the Compose files ask for an automatic rollback if the deployment fails */
   readonly rollsBackOnFailure?: boolean
 }
 

@@ -37,8 +37,9 @@ export function withoutHostAccess(services: readonly WantedService[], cluster: S
 }
 
 /**
- * For a cluster that no longer allows such settings.
- * @throws {CliError} if a service runs with one and the files still have it, because its tasks would be replaced by tasks without it
+ * Call this if the cluster does not allow settings that give containers access to their node.
+ * @throws {CliError} if a service already runs with such a setting and the Compose files still have it, because the deployment would
+ *   replace the service's tasks by tasks without the setting
  */
 export function refuseLostAccess(wanted: readonly WantedService[], current: readonly ServiceJson[]): void {
   const held = new Map(current.map(({ Spec }) => [Spec.Name, harmless(Spec.Labels ?? {}).names]))
@@ -52,7 +53,10 @@ export function refuseLostAccess(wanted: readonly WantedService[], current: read
   )
 }
 
-/** Privileged hooks are not removed, because a service must not start without its hooks. The cluster then refuses the service. */
+/**
+ * Removes the labels that give a container access to its node, and returns the names of their settings. Labels of privileged hooks are
+ * kept, because a service must not start without its hooks; the cluster then refuses the service.
+ */
 function harmless(labels: Labels): { readonly labels: Labels; readonly names: readonly string[] } {
   const powerful = Object.entries(labels).filter(
     ([label, value]) => label.startsWith(CONTAINER_LABEL_PREFIX) && powerfulLabel({ [label]: value }),

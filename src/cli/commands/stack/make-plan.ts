@@ -21,7 +21,10 @@ export async function makePlan(client: ApiClient, stack: string, wanted: WantedS
   return kept.length === 0 ? plan : { ...plan, Warnings: [...(plan.Warnings ?? []), ...kept] }
 }
 
-/** As in Docker, a service keeps its current image, even one changed by hand, as long as the files name the same image as last time. */
+/**
+ * Warns about services that keep another image than the Compose files name. As in Docker, a service keeps its current image, even one set
+ * by hand, as long as the files name the same image as in the last deployment.
+ */
 function otherImages({ Actions }: StackPlan, { Services }: WantedStack): readonly string[] {
   const named = new Map(Services.map(({ Spec }) => [Spec.Name, Spec.TaskTemplate?.ContainerSpec?.Image ?? '']))
   const shown = (image: string): string => displayImage(withDefaultTag(image.replace(/@.*/, '')))

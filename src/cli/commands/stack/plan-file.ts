@@ -64,8 +64,8 @@ export async function withContents(
   { desired, plan }: KeptPlan,
   given: (() => Promise<readonly SecretSpec[]>) | undefined,
 ): Promise<readonly SecretSpec[]> {
-  // For a Docker Engine (no `StoreVersion`), the plan cannot tell whether contents differ. So updates also send the
-  // contents, and the engine refuses them if they differ.
+  // On a Docker Engine (no `StoreVersion`), the plan cannot tell whether a secret's contents have changed. So the contents are also sent
+  // with an update, and the engine refuses the update if they differ.
   const sent = plan.StoreVersion === undefined ? ['create', 'rotate', 'update'] : ['create', 'rotate']
   const isNew = ({ Kind, Action }: PlannedAction) => Kind === 'secret' && sent.includes(Action)
   const needed = new Set(plan.Actions.filter(isNew).map(({ Base }) => Base))

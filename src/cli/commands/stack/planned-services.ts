@@ -21,7 +21,7 @@ export interface ServiceOptions {
   readonly sendAuth: boolean
   /** The warning for each service, by service name. It is printed after the service is created or updated. */
   readonly warnings: ReadonlyMap<string, string>
-  /** The plan's warnings, if the user has seen them. The daemon repeats them for each service. */
+  /** The plan's warnings that the user has already seen. They are not printed again when the daemon repeats them for a service. */
   readonly told?: ReadonlySet<string>
 }
 
@@ -89,8 +89,9 @@ interface Found {
 }
 
 /**
- * The secrets or configs by their names in the Compose files: "st_key" may map to "st_key.2". Only external objects are looked up by name,
- * because another deployment may have reused one of this stack's names for other contents.
+ * Maps the names of secrets or configs in the Compose files to the objects in the cluster: "st_key" may map to "st_key.2". The ids of the
+ * stack's own objects come from the plan or from `created`, because another deployment may have reused a name for other contents. Only
+ * external objects are looked up by name.
  */
 async function objectsByName(
   client: ApiClient,

@@ -78,7 +78,7 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
 }
 
 const VOLUME_IN_USE = /volume is in use/
-/** A container keeps its volumes in use until it is removed, shortly after its task has ended. */
+/** How long to wait for volumes that are in use. A container uses its volumes until it is removed, shortly after its task has ended. */
 const VOLUMES_WAIT_MS = 10_000
 
 /**

@@ -50,7 +50,7 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
 
   const client = await context.client()
   const there = {
-    // The answer also contains the local networks of this node.
+    // Only networks with the scope `swarm` count, because the answer also contains the local networks of this node.
     network: (await client.json<readonly NetworkJson[]>('GET', '/networks'))
       .filter(({ Scope }) => Scope === 'swarm')
       .map(({ Name }) => Name),
@@ -64,7 +64,7 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
   await (asRelease ? restoreAsRelease : restoreOneByOne)(context, client, backup)
 }
 
-/** Whether the leader can restore the services as a release, which does not run migrations again. */
+/** Whether the leader can restore the services as one release. Such a release does not run the services' migrations again. */
 async function takesRestore(client: ApiClient, { stack, services }: StackBackup): Promise<boolean> {
   const nothing = { Networks: [], Secrets: [], Configs: [], Services: [], Prune: false }
   const { Surplus, Base } = await makePlan(client, stack, nothing)
@@ -121,7 +121,10 @@ function announce({ stdout }: Context, { isMissing }: StackBackup, object: Of<Ki
   stdout.write(isMissing(object) ? `Creating ${what}\n` : `Keeping ${what}: it exists\n`)
 }
 
-/** A secret or config that does not exist yet gets no id. The leader adds it, if the object comes with the release. */
+/**
+ * The services in the backup that the cluster lacks. A reference to a secret or config that does not exist yet has an empty id; the leader
+ * fills in the id if that object is sent with the release.
+ */
 async function missingServices(
   client: ApiClient,
   { objects, services, isMissing }: StackBackup,

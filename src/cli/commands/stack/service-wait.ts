@@ -80,7 +80,7 @@ export class ServiceWait {
 
 export interface StackReading {
   readonly services: ReadonlyMap<string, ServiceJson>
-  /** By the service's id; only the tasks that match its current spec. */
+  /** The tasks that match each service's current spec, by the service's id. */
   readonly tasks: ReadonlyMap<string, readonly TaskJson[]>
   readonly nodes: readonly NodeJson[]
 }

@@ -1,4 +1,4 @@
-// Finds the objects of a stack by its label.
+// Finds the objects of a stack by the label that names their stack.
 
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -26,7 +26,7 @@ export const plannedFilters = (stack: string, filters: Filters = {}): Filters =>
 export const stackServices = (client: ApiClient, stack: string) =>
   client.json<ServiceJson[]>('GET', '/services', { filters: stackFilters(stack) })
 
-/** Checks the label again, because the answer can also contain local networks of the node. */
+/** The stack's networks. The stack label is checked here too, because the daemon's answer can contain local networks despite the filter. */
 export async function stackNetworks(client: ApiClient, stack: string): Promise<readonly NetworkJson[]> {
   const networks = await client.json<NetworkJson[]>('GET', '/networks', { filters: stackFilters(stack) })
   return networks.filter(({ Labels }) => Labels?.[STACK_LABEL] === stack)

@@ -1,4 +1,4 @@
-// Pins the images that `pre_start` steps name themselves, as image-digest.ts pins the service's.
+// Pins the images of `pre_start` steps to their digests, as image-digest.ts does for the service's own image.
 
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
@@ -15,7 +15,10 @@ interface StepImageOptions extends Omit<ImageOptions, 'query' | 'registryAuth'> 
   readonly sendAuth: boolean
 }
 
-/** If the registry is not asked or does not answer, a step keeps its deployed digest, so that an unchanged file does not rerun it. */
+/**
+ * Returns the spec with a digest for each step's image. If the registry is not asked or does not answer, a step keeps its deployed digest,
+ * so that deploying an unchanged Compose file does not run the step again.
+ */
 export async function pinStepImages(
   context: Context,
   client: ApiClient,

@@ -18,7 +18,7 @@ import { usageTable } from './usage-table.ts'
 const ORDERS = ['name', 'cpu', 'memory', 'net'] as const
 type Order = (typeof ORDERS)[number]
 
-/** In an outage of a large cluster, a line for each node would push the table off the screen. */
+/** Maximum number of nodes that are named as not answering. In a large outage, a line for each would push the table off the screen. */
 const MAX_NAMED_NODES = 10
 
 /** Sort keys. Rows with a higher value come first. */

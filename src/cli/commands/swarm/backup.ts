@@ -112,7 +112,10 @@ function described({ manifest, objects }: Backup, wallMs: number): string {
   return rows.map(([name, value]) => `${`${name}:`.padEnd(12)}${value}\n`).join('')
 }
 
-/** The file of stack records is titled `Exceptions`, which is what they hold. The row `Stacks` lists the stacks that have services. */
+/**
+ * The row title for a file of the backup. The file of stack objects is titled `Exceptions`, because they hold the stacks' rbac exceptions,
+ * and because another row, `Stacks`, lists the stacks that have services.
+ */
 function titleOf(file: string): string {
   return file === KINDS.stack.backup.file
     ? 'Exceptions'

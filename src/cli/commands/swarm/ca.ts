@@ -15,7 +15,7 @@ import { ProgressDisplay } from '../../output/progress-display.ts'
 import { caFlags, changedCaConfig, pemFileType, readPem } from './flags.ts'
 import { updateSwarm } from './update-swarm.ts'
 
-/** A node that is down delays the end of a rotation until it returns. */
+/** How long the command waits without progress if a node is down. The rotation cannot end until that node returns or is removed. */
 const DOWN_TIMEOUT_MS = 60_000
 const POLL_MS = 200
 
@@ -53,7 +53,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
 }
 
 async function warnOfEndingContexts(context: Context, client: ApiClient): Promise<void> {
-  // Docker's own Swarm has no such route.
+  // An error from the daemon is ignored, because Docker's own Swarm has no such route.
   const accesses = await client.json<readonly AccessJson[]>('GET', '/swarmd/access').catch((error: unknown) => {
     if (error instanceof DaemonError) return []
     throw error

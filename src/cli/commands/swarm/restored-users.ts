@@ -1,4 +1,4 @@
-// Lists all users after a restore, so that the admin can check them: access that was revoked after the restored state is valid again.
+// Lists all users after a restore, so that the admin can check them: a restore makes access valid again that was revoked in the meantime.
 
 import type { UserJson } from '../../../api/rbac/user-json.ts'
 import type { Context } from '../../command.ts'

@@ -107,7 +107,7 @@ async function follow(
 export function transferText(transfer: TransferJson): string {
   const { Detour } = transfer
   const way = Detour === undefined ? [] : [Detour === '' ? 'direct' : `through the leader (${Detour})`]
-  // Each pass of a transfer starts at zero bytes, and the last pass often finds nothing to send.
+  // Zero bytes are shown as "looking for changes": each pass of a transfer starts at zero, and the last one often finds nothing to send.
   return [transfer.Bytes === 0 ? 'looking for changes' : progressText(transfer), ...way].join(', ')
 }
 

@@ -47,7 +47,7 @@ class Parser {
     this.#maxDepth = maxDepth
   }
 
-  /** @returns undefined at the end of the text */
+  /** Parses the next document; undefined at the end of the text. */
   document(): WrittenNode | undefined {
     if (this.#next > 0 && !this.#is('document start', 'document end', 'tag directive', 'end')) {
       throw this.#problem('did not find expected <document start>')

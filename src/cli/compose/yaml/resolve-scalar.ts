@@ -15,7 +15,7 @@ const FALSE = /^(?:false|False|FALSE)$/
 const INTEGER = /^([-+]?)(?:0[bB]([01]+)|0[oO]?([0-7]+)|0[xX]([0-9a-fA-F]+)|([1-9][0-9]*|0))$/
 const FLOAT = /^[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?$/
 const INFINITE = /^[-+]?\.(?:inf|Inf|INF)$/
-/** No 64-bit integer has more digits, even in binary. Converting millions of digits would take seconds. */
+/** Maximum length of an integer: no 64-bit integer is longer, even in binary. Converting millions of digits would take seconds. */
 const LONGEST_INTEGER = 66
 
 export function resolvePlain(text: string): Resolved {

@@ -56,7 +56,9 @@ export interface SyntaxLimits {
   readonly nodes: number
 }
 
-/** A node has at most a token for itself, its start, its end, its anchor, its tag and the indicator before it. */
+/**
+ * The most tokens that one YAML node can have: one each for itself, its start, its end, its anchor, its tag and the indicator before it.
+ */
 const TOKENS_PER_NODE = 6
 
 export function scanTokens(text: string, limits: SyntaxLimits): readonly Token[] {

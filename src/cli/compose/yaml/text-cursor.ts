@@ -18,7 +18,7 @@ export class YamlProblem extends Error {
 export const isBlank = (char: string): boolean => char === ' ' || char === '\t'
 const isSeparator = (char: string): boolean => char === '\u0085' || char === '\u2028' || char === '\u2029'
 export const isBreak = (char: string): boolean => char === '\n' || char === '\r' || isSeparator(char)
-/** '' stands for the end of the text. */
+/** Whether the character is a blank, a line break, or '', which stands for the end of the text. */
 export const isGap = (char: string): boolean => char === '' || isBlank(char) || isBreak(char)
 export const isFlowSign = (char: string): boolean => char !== '' && ',[]{}'.includes(char)
 

@@ -25,8 +25,9 @@ export interface Awaiting extends ReleaseFlags {
 }
 
 /**
- * @param asked the services that the command is about
- * @returns false after Ctrl-C on a terminal
+ * Waits for the release in the leader's answer, and prints the result.
+ * @param asked returns true for the services that the command is about
+ * @returns false if the user has pressed Ctrl-C on a terminal
  * @throws {CliError} unless the release is live or, with `detach`, in progress
  */
 export async function awaitRelease(

@@ -1,5 +1,5 @@
-// Deploys a plan as a release. The leader gets the networks, secrets and configs with it, and cleans up when it is live. In an older
-// cluster, swarmctl does both itself.
+// Deploys a plan as a release. The leader creates the networks, secrets and configs that are sent with the release, and removes unused ones
+// when the release is live. In an older cluster, swarmctl creates and removes these objects itself.
 
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
 import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
@@ -20,7 +20,10 @@ import { ReleaseWatch } from './release-watch.ts'
 import { fitsOneRequest, isNewObject, type SentRequest, sentObjects } from './sent-objects.ts'
 import type { StackReleases } from './stack-releases.ts'
 
-/** A conflict means that another deployment has made progress, so a few attempts are enough even for many concurrent deployments. */
+/**
+ * How often a deployment is planned at most if it conflicts with other deployments. A few attempts are enough, because each conflict means
+ * that another deployment has made progress.
+ */
 const MOST_PLANS = 10
 
 export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
@@ -66,7 +69,7 @@ class Deployment {
     this.#created = new CreatedObjects(parts.context, parts.client)
   }
 
-  /** Stores the release with its objects. If it is refused, the objects that this deployment has created are removed. */
+  /** Stores the release with its objects. If the release is refused, removes the objects that this deployment has created. */
   async store(): Promise<ReleaseAnswer> {
     const { watch, choice } = this.#parts
     try {
@@ -128,7 +131,7 @@ class Deployment {
     await removeSurplus(context, client, { Actions: now.Actions.filter(({ ID = '' }) => ids.has(ID)) })
   }
 
-  /** Plans again after a refusal. Only a new plan shows whether the cause was another deployment that changed the same objects. */
+  /** Sends the release. After a refusal, makes a new plan; if that plan shows that somebody else has changed the objects, tries again. */
   async #askDespiteOthers(): Promise<ReleaseAnswer> {
     for (let plans = 1; ; plans++) {
       try {
@@ -192,7 +195,10 @@ class Deployment {
     this.#hasObjects = false
   }
 
-  /** Keeps the objects while another release runs: it may need them for services whose specs it has not written yet. */
+  /**
+   * Removes the objects that this deployment has created. They are kept if another release is running, because that release may need them
+   * for services that it has not written yet.
+   */
   async #removeCreated(): Promise<void> {
     if (this.#created.all.length === 0) return
     const running = (await this.#parts.releases.list()).find(({ State }) => State === 'running')

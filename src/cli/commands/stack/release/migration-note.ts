@@ -8,7 +8,7 @@ import type { StackReleases } from './stack-releases.ts'
 
 const NOTE = 'A migration is not undone'
 
-/** For a manual or automatic rollback. Empty if no job and no hook has run since the release that it restores. */
+/** Returns the warning for the manual or automatic rollback `back`. Empty if no job and no hook has run since the restored release. */
 export async function migrationNote(releases: StackReleases, back: ReleaseJson): Promise<readonly string[]> {
   const names = new Set<string>()
   try {

@@ -34,7 +34,7 @@ export interface ReleaseFlags extends WaitOptions {
 
 /** @throws {CliError} */
 export function releaseFlags(flags: Flags): ReleaseFlags {
-  // A commit's message has several lines, and the history shows one.
+  // Line breaks become spaces, because users pass commit messages here, and the history shows one line for each release.
   const message = flags.text('message').trim().replace(/\s+/g, ' ')
   const most = LIMITS.releaseMessageCharacters
   if (message.length > most) throw new CliError(`--message is too long: ${message.length} characters, ${most} at most`)

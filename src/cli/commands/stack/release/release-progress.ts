@@ -22,7 +22,11 @@ export class ReleaseProgress {
     return [...this.#lines.values()].sort((a, b) => compareText(a.name, b.name))
   }
 
-  /** @param reading must be newer than the release, so that it has the new spec of each applied step */
+  /**
+   * Updates the progress lines from the steps of the release.
+   * @param reading the stack's services and tasks. They must be read after the release, so that they have the new spec of each applied
+   *   step.
+   */
   read({ Steps, State, TakenBackBy }: ReleaseJson, reading: StackReading, nowMs: number): void {
     // If this release was replaced, the services now show the state of the next release.
     const isReplaced = State === 'overtaken' || TakenBackBy !== undefined

@@ -15,7 +15,10 @@ import { POLL_MS, type WaitOptions } from '../wait.ts'
 import { ReleaseProgress, type StepLine } from './release-progress.ts'
 import { RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
-/** Short, because the leader applies an unblocked step at once, and a command with --detach waits only for that. */
+/**
+ * Poll interval while steps are being applied. It is short, because the leader applies an unblocked step at once, and a command with
+ * --detach waits only for that.
+ */
 const APPLIED_POLL_MS = 25
 
 export interface Watched {
@@ -97,7 +100,7 @@ export class ReleaseWatch {
     const display = this.#options.quiet ? undefined : new ProgressDisplay(stdout)
     const progress = new ReleaseProgress()
     const interrupted = this.#context.interrupted()
-    // The command waits past the timeout if the leader then rolls the release back, because the user wants to know the result.
+    // If the leader rolls the release back at the timeout, the command waits past the timeout, because the user wants to know the result.
     const isAwaited = first.RollbackOnFailure || first.Cause === 'take-back'
     const endMs = this.timeoutMs > 0 && !isAwaited ? clock.nowMs() + this.timeoutMs : Number.POSITIVE_INFINITY
     for (let release = first; ; ) {

@@ -23,7 +23,8 @@ export async function releasesFor(
   const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
   const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
   if (areKept && services.length > 0 && count <= LIMITS.releaseServices) return releases
-  // Steps with per_replica need no release, but a daemon without releases would store the label and ignore it.
+  // `pre_start` steps need a release, except those with `per_replica`. If the daemon has no releases, those are refused too, because it
+  // would store their label and ignore it.
   const hooked = services.find(({ Spec }) => (areKept ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
   const needs = [
     ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),

@@ -6,10 +6,10 @@ import type { PlannedAction, StackPlan } from '../../../../api/stack-plan.ts'
 import { payloadSpec } from '../created-objects.ts'
 import type { DesiredStack } from '../desired-stack.ts'
 
-/** Networks are bodies of `POST /networks/create`, which may leave out any field. */
+/** A deploy request as swarmctl sends it. Its networks are bodies of `POST /networks/create`, in which any field may be missing. */
 export type SentRequest = Omit<DeployRequest, 'Networks'> & { readonly Networks?: readonly object[] }
 
-/** room for the request's options, and for the ids that the client adds */
+/** The part of the request size limit that is left free for the request's options, and for the ids that the client adds. */
 const SPARE_BYTES = 64 * 1024
 
 export const isNewObject = ({ Kind, Action }: PlannedAction): boolean =>
@@ -34,7 +34,7 @@ export function sentObjects(
   }
 }
 
-/** A stack's secrets and configs may be far larger than the size limit of a request. */
+/** Whether the request is within the daemon's size limit. A stack's secrets and configs together may be far larger. */
 export function fitsOneRequest(request: SentRequest): boolean {
   return Buffer.byteLength(JSON.stringify(request)) <= LIMITS.requestBytes - SPARE_BYTES
 }

@@ -12,10 +12,13 @@ import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import type { SentRequest } from './sent-objects.ts'
 
-/** Long enough for the restart of a manager. The release goes on meanwhile. */
+/** How long swarmctl waits for the managers to answer or to act: long enough for a manager to restart. The release goes on meanwhile. */
 export const RELEASE_TIMEOUT_MS = 60_000
 const REPEAT_MS = 200
-/** An older swarmd refuses an unknown path to everyone but admins. A new one answers 501 while another manager is older. */
+/**
+ * The statuses that mean that the cluster has no releases. An older swarmd answers the unknown path with 404 to admins and with 403 to all
+ * others. A new swarmd answers 501 while another manager is older.
+ */
 const NO_RELEASES: ReadonlySet<number> = new Set([403, 404, 501])
 
 export const NEEDS_RELEASES: string = `a cluster of swarmd whose managers all have feature level ${LEVELS.releases}`
@@ -49,7 +52,7 @@ export class StackReleases {
     return releases
   }
 
-  /** undefined if the release is not in the history */
+  /** Fetches one release; undefined if it is not in the stack's history. */
   get(number: number, { withSpecs = false }: { readonly withSpecs?: boolean } = {}): Promise<ReleaseJson | undefined> {
     const query = { specs: withSpecs ? '1' : undefined }
     return orUndefined(this.#client.json<ReleaseJson>('GET', `${this.#path}/releases/${number}`, { query }))
@@ -99,7 +102,7 @@ export class StackReleases {
 
 export const isLive = ({ State }: ReleaseJson): boolean => State === 'live' || State === 'superseded'
 
-/** The leader marks steps as failed if they are unfinished at the timeout. */
+/** Whether the leader has marked a step as failed because it was unfinished at the release's timeout. */
 export const isLate = hasTimedOut
 
 /** "Release 4 of stack shop" */

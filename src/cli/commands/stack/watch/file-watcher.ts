@@ -17,11 +17,11 @@ export interface FileChange {
 }
 
 export interface FileWatcherOptions {
-  /** absolute and without symbolic links; they need not exist */
+  /** the paths to watch: absolute and without symbolic links; they need not exist */
   readonly paths: readonly string[]
   readonly concerns: (path: string) => boolean
   readonly looksInto: (folder: string) => boolean
-  /** files and folders together */
+  /** the maximum number of watched files and folders together */
   readonly maxFiles: number
   readonly clock: Clock
   readonly warn: (text: string) => void
@@ -29,7 +29,7 @@ export interface FileWatcherOptions {
 
 interface Folder {
   watcher: FSWatcher | undefined
-  /** by entry name: FOLDER, or a string that changes whenever the file changes */
+  /** the stamp of each entry, by its name: FOLDER for a folder, or a string that changes whenever the file changes */
   readonly stamps: Map<string, string>
 }
 
@@ -97,7 +97,8 @@ export class FileWatcher {
   #look(path: string): void {
     const stamps = this.#folders.get(dirname(path))?.stamps
     const name = basename(path)
-    // An event for the path counts as a change even if the stamp is the same: two writes in one kernel tick have the same stamp.
+    // A file system event for the path counts as a change even if the file's stamp is unchanged, because two writes within one kernel tick
+    // get the same timestamp.
     const isNamed = this.#named.delete(path)
     if (!stamps) return
     const [before, now] = [stamps.get(name), this.#stampOf(path)]

@@ -24,7 +24,7 @@ export function readRules(
       requireBuild(service, model, given)
       const path = withoutLinks(given.path)
       if (given.target !== undefined && isBound(model, path)) {
-        // On a single machine, the sync would write through the bind mount to the watched file itself.
+        // A bind-mounted path is not synced: on a single machine, the sync would write through the mount to the watched file itself.
         warn(`${place(given.at)}: ${given.path} is not watched, because ${service} has it as a bind mount`)
         return []
       }

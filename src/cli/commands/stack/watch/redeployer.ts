@@ -61,7 +61,8 @@ export class Redeployer {
       } catch (error) {
         if (!signal.aborted) await this.#failed([...wanted.keys()], problemOf(error))
       }
-      // The interrupted services are deployed again, because a release without them would have to wait until the running release ends.
+      // If a new change has interrupted this deployment, its services are added to the next one. A release without them would have to wait
+      // until the interrupted release has ended.
       if (signal.aborted) for (const [service, deploys] of wanted) this.#add(service, deploys)
     }
     this.#running = undefined
@@ -70,7 +71,7 @@ export class Redeployer {
   async #deploy(wanted: Map<string, ReadonlySet<Deploy>>, signal: AbortSignal): Promise<void> {
     const { client, stack, required, deploy, onRebuild, output } = this.#options
     const before = await stackServices(client, stack)
-    // Somebody may have removed the stack.
+    // If the stack has no services, somebody may have removed it, so all required services are deployed.
     if (before.length === 0)
       for (const service of required) if (!wanted.has(service)) wanted.set(service, new Set(['deploy']))
     this.#missing = []

@@ -22,7 +22,7 @@ export interface ServiceSyncOptions {
 interface Receiver {
   task: StartedTask
   readonly container: TaskContainer
-  /** the journal version that the container has; undefined before the first sync */
+  /** the version of the SyncJournal up to which the container has all changes; undefined before the first sync */
   version: number | undefined
   isBusy: boolean
   /** Commands run one at a time, in parallel with the syncs, so that a command that hangs does not delay any file. */
@@ -37,7 +37,7 @@ export class ServiceSync {
   readonly #service: string
   readonly #options: ServiceSyncOptions
   readonly #journal = new SyncJournal()
-  /** by the container's id */
+  /** the containers to sync, by container id */
   #receivers = new Map<string, Receiver>()
 
   constructor(service: string, options: ServiceSyncOptions) {
@@ -141,7 +141,10 @@ export class ServiceSync {
     await Promise.all([report(), ...group.map(finish)])
   }
 
-  /** @returns false if paths could not be deleted, which a retry would not fix */
+  /**
+   * Writes and deletes the batch's paths in one container.
+   * @returns false if paths could not be deleted, which a retry would not fix
+   */
   async #apply({ container, task }: Receiver, batch: SyncBatch): Promise<boolean> {
     await container.write(batch)
     const problem = await container.delete(batch.deleted)
@@ -186,7 +189,7 @@ export class ServiceSync {
   #failed(receiver: Receiver, problem: string): void {
     const { clock, output } = this.#options
     const { failure, task } = receiver
-    // The container of a starting task may not run yet.
+    // A failure is not reported while the task is starting, because its container may not run yet.
     const text = task.isRunning ? problem : ''
     const retries = failure && task.isRunning ? failure.retries + 1 : 0
     receiver.failure = { text, retries, retryAtMs: clock.nowMs() + backoffMs(RETRY_MS, retries) }

@@ -18,7 +18,7 @@ export interface StackLogsOptions {
   readonly client: ApiClient
   readonly scope: Scope
   readonly output: WatchOutput
-  /** the daemon's time, in RFC 3339; older lines are left out */
+  /** the time from which lines are printed, in RFC 3339 and by the daemon's clock */
   readonly since: string
 }
 
@@ -80,7 +80,7 @@ export class StackLogs {
   }
 }
 
-/** The logs of a terminal have no frames. */
+/** Splits the log of a task with a TTY into lines. Unlike other logs, it is not divided into frames. */
 async function* rawLines(
   body: AsyncIterable<unknown>,
 ): AsyncGenerator<{ readonly stream: number; readonly line: Buffer }> {
@@ -96,7 +96,7 @@ async function* rawLines(
   }
 }
 
-/** 0 for a text that is no time. */
+/** Parses an RFC 3339 time into nanoseconds since 1970; 0 if the text is not a time. */
 function nanosecondsOf(time: string): bigint {
   const [, seconds = '', fraction = '', zone = ''] = /^([\d-]+T[\d:]+)(?:\.(\d{1,9}))?(Z|[+-][\d:]+)$/.exec(time) ?? []
   const ms = parseTime(`${seconds}${zone}`)

@@ -11,14 +11,14 @@ export interface StartedTask {
   readonly name: string
   readonly containerId: string
   readonly image: string
-  /** false while it starts, which lasts until its health check succeeds */
+  /** false while the task is starting, which lasts until its health check succeeds */
   readonly isRunning: boolean
 }
 
 export interface ServiceTasks {
   readonly service: ServiceJson
   readonly tasks: readonly StartedTask[]
-  /** also tasks that have ended */
+  /** the tasks that can have a log, including those that have ended */
   readonly withLogs: readonly TaskJson[]
 }
 

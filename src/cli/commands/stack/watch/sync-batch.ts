@@ -82,7 +82,10 @@ function statsOf(path: string): Stats | undefined {
   }
 }
 
-/** A link or a file may have replaced a folder above the path. It then replaces that folder in the container too. */
+/**
+ * Whether a symbolic link or a file has replaced a folder above the path. Such a path is skipped, because the link or file replaces that
+ * folder in the container too.
+ */
 function isBehindLink(path: string): boolean {
   const above = dirname(path)
   const stats = statsOf(above)

@@ -3,14 +3,14 @@
 import type { Copy } from './watch-rule.ts'
 
 export class SyncJournal {
-  /** by target */
+  /** the latest change of each path, by its target path in the container */
   readonly #entries = new Map<string, { readonly copy: Copy; readonly version: number }>()
-  /** the version that each image contains */
+  /** for each image, the journal version up to which the image already contains the changes */
   readonly #images = new Map<string, number>()
   #version = 0
   #builtVersion = 0
 
-  /** Rises with each change. */
+  /** The journal's version, which rises with each recorded batch of changes. */
   get version(): number {
     return this.#version
   }

@@ -23,7 +23,7 @@ export interface ContainerAccess {
 
 const ROOT: Owner = { uid: 0, gid: 0 }
 const NOT_RUNNABLE = new Set([126, 127])
-/** Keeps a command line far below the kernel's size limit, even with the longest paths. */
+/** Maximum number of paths in one command. It keeps the command line far below the kernel's size limit, even with the longest paths. */
 const PATHS_AT_ONCE = 100
 const KEPT_OUTPUT_CHARACTERS = 500
 
@@ -39,7 +39,10 @@ export class TaskContainer {
     this.#request = { headers: CLUSTER_VIEW, signal: access.signal }
   }
 
-  /** The files belong to the container's user. @throws {CliError} */
+  /**
+   * Writes the batch's files into the container, owned by the container's user.
+   * @throws {CliError}
+   */
   async write(batch: SyncBatch): Promise<void> {
     const { client, isAdmin } = this.#access
     if (batch.written.length === 0) return
@@ -53,7 +56,10 @@ export class TaskContainer {
     await client.text('PUT', `${this.#path}/archive`, { ...this.#request, query: { path: '/' }, body, lasts: 'long' })
   }
 
-  /** @returns why the container could not delete the paths @throws {CliError} if it was not reached */
+  /**
+   * @returns why the container could not delete the paths
+   * @throws {CliError} if it was not reached
+   */
   async delete(paths: readonly string[]): Promise<string | undefined> {
     for (let at = 0; at < paths.length; at += PATHS_AT_ONCE) {
       const problem = await this.#tool(['rm', '-rf', ...paths.slice(at, at + PATHS_AT_ONCE)])
@@ -62,7 +68,10 @@ export class TaskContainer {
     return undefined
   }
 
-  /** @returns the exit code @throws {CliError} */
+  /**
+   * @returns the exit code
+   * @throws {CliError}
+   */
   async run(exec: WatchExec, onOutput: (bytes: Buffer) => void, input?: Buffer): Promise<number> {
     const { client, signal } = this.#access
     const body = { ...exec, AttachStdin: input !== undefined, AttachStdout: true, AttachStderr: true }

@@ -52,11 +52,12 @@ export function looksInto(rule: WatchRule, folder: string): boolean {
   return !rule.ignore.matchesAllIn(folder) && rule.include?.mayMatchIn(folder) !== false
 }
 
-/** As in Compose, every rule that matches a change applies. A rebuild includes a restart. */
+/** Decides what each service must do for these changes. As in Compose, every matching rule applies. A rebuild includes a restart. */
 export function reactionsTo(rules: readonly WatchRule[], changes: readonly FileChange[]): readonly Reaction[] {
   const hits = rules.flatMap((rule) =>
     changes
-      // The watched folder itself is skipped, because its target belongs to the image and must not be deleted or get another owner.
+      // A change of the watched folder itself is skipped. Its counterpart in the container belongs to the image, and must not be deleted or
+      // get another owner.
       .filter(({ path, isFolder }) => concerns(rule, path) && !(isFolder && path === rule.path))
       .map(({ path }) => ({ rule, source: path })),
   )

@@ -36,7 +36,7 @@ interface Setup {
   readonly client: ApiClient
   readonly output: WatchOutput
   readonly stack: string
-  /** the services of the files, or those that the user has named */
+  /** the services that the user has named, or else all services in the Compose files */
   readonly services: readonly string[]
   readonly isWholeStack: boolean
   /** whether any service of the files has `build` */
@@ -94,7 +94,10 @@ async function prepare(context: Context, flags: Flags, [stack = '', ...only]: re
   return { context, flags, client, output, stack, services: names, isWholeStack, isBuilding, rules, isAdmin, info }
 }
 
-/** @returns whether the user is an admin @throws {CliError} */
+/**
+ * @returns whether the user is an admin
+ * @throws {CliError}
+ */
 async function requireRights(client: ApiClient, stack: string, rules: readonly WatchRule[]): Promise<boolean> {
   const who = await orUndefined(client.json<WhoamiJson>('GET', '/swarmd/whoami'))
   if (!who || who.Role === 'admin') return true

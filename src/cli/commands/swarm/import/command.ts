@@ -18,7 +18,7 @@ import { ownVolumes, volumeRecords } from './read-volumes.ts'
 import { sealSecrets } from './sealed-secrets.ts'
 import { writeSwarmFile } from './swarm-file.ts'
 
-/** Flags that are refused with --apply. The second list has the flags that need --apply. */
+/** Flags that apply only to reading a Swarm, and are refused with --apply. The next list has the flags that need --apply. */
 const FOR_READING = ['output', 'image', 'no-secrets', 'skip-unread-secrets'] as const
 const FOR_APPLYING = ['secret', 'yes', 'detach', 'quiet', 'timeout', 'with-registry-auth'] as const
 

@@ -14,13 +14,13 @@ import { hasVolumePerSlot, hostsOf, isReplicated, localData, replicasOf, type Sl
 import type { SwarmFile } from './swarm-file.ts'
 
 export interface DataTarget {
-  /** undefined if the cluster does not support volume claims */
+  /** the cluster's volume records; undefined if the cluster does not support volume claims */
   readonly records: readonly VolumeJson[] | undefined
   /** the existing services, by name */
   readonly services: ReadonlyMap<string, ServiceSpec>
   readonly hosts: ReadonlySet<string>
   readonly clusterLabels: Labels
-  /** the daemon's own node; a Docker Engine can list the volumes of that node only */
+  /** the host name and the volumes of the daemon's own node; a Docker Engine cannot list the volumes of other nodes */
   readonly own: { readonly host: string; readonly volumes: ReadonlySet<string> }
 }
 
@@ -32,7 +32,7 @@ export interface DataPlan {
   readonly claims: readonly VolumeClaim[]
   /** what is done for each service with data */
   readonly notes: readonly string[]
-  /** services that may start on other data than their own */
+  /** warnings about services that may start without their data, or with the wrong data */
   readonly warnings: readonly string[]
   /** what a service waits for until more nodes have joined, by name of the service */
   readonly waiting: ReadonlyMap<string, string>
@@ -44,7 +44,7 @@ interface Holder {
   readonly spec: ServiceSpec
   readonly places: SlotPlaces
   readonly isNew: boolean
-  /** whether, according to its labels, the service's tasks stay on the node of at least one of its mounts */
+  /** whether the labels make the service's tasks stay on the node that has the data of at least one of the service's mounts */
   readonly stays: boolean
 }
 
@@ -126,7 +126,10 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
   }
 }
 
-/** The same rule as the managers apply, except in a cluster that was upgraded from a version without volume records. */
+/**
+ * Whether a task stays on the node that has this mount's data. Without labels, it stays for a volume but not for a bind mount. The managers
+ * use the same rule, except in a cluster that was upgraded from a version without volume records.
+ */
 function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
   return labelledToStay(isBind, labels, own, cluster) ?? !isBind
 }
@@ -157,7 +160,7 @@ function placesOf(
   return new Map(slotsOf(spec).map((slot) => [slot, written[0]!]))
 }
 
-/** Bounds the work for a number of replicas that the cluster will refuse anyway. */
+/** The most slots that are listed for one service. This bounds the work for a number of replicas that the cluster will refuse anyway. */
 const MOST_SLOTS = 100_000
 
 /** The slots of the new service. A service without replicas gets its first slot when it is scaled up. */
@@ -207,7 +210,10 @@ function pinObstacles(placed: readonly Holder[], fresh: readonly Use[], { own }:
   return [...new Set(absent), ...impossible]
 }
 
-/** Adds placement constraints. An existing service only keeps those of an earlier import, because its data may have moved since. */
+/**
+ * Adds placement constraints that keep services on the nodes with their data. An existing service gets no new constraint, because its data
+ * may have moved; it only keeps one that an earlier import has added.
+ */
 function withPins(file: SwarmFile, placed: readonly Holder[], target: DataTarget): Pick<DataPlan, 'file' | 'notes'> {
   const services = new Map(file.services)
   const nodes = new Map<string, NodeSpec>(file.nodes)
@@ -268,7 +274,10 @@ function unsureData(holders: readonly Holder[]): readonly string[] {
   ]
 }
 
-/** In a global service, `.Task.Slot` is the node's id. */
+/**
+ * Warns about new services whose volume names contain the id of a service or node, because these ids change in the new cluster.
+ * `.Task.Slot` counts too in a global service, where it is the node's id.
+ */
 function renamedVolumes({ services }: SwarmFile, target: DataTarget): readonly string[] {
   const isRenamed = ({ TaskTemplate, Mode }: ServiceSpec) =>
     (TaskTemplate?.ContainerSpec?.Mounts ?? []).some(

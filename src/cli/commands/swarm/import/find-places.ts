@@ -13,7 +13,7 @@ export interface PlaceSources {
   readonly services: readonly ServiceJson[]
   readonly tasks: readonly TaskJson[]
   readonly nodes: readonly NodeJson[]
-  /** undefined if the daemon has no records of volumes */
+  /** the daemon's volume records; undefined if it keeps none */
   readonly records: readonly VolumeJson[] | undefined
   /** names of the volumes on the daemon's own node */
   readonly ownVolumes: ReadonlySet<string>
@@ -29,7 +29,7 @@ interface Slot {
   readonly slot: number
   /** whether the Swarm still wants a task in this slot */
   readonly isWanted: boolean
-  /** '' if unknown */
+  /** the host that has the slot's data; '' if unknown */
   readonly host: string
   readonly record: VolumeJson | undefined
   /** the hosts on which the slot's tasks have run, the last one first */

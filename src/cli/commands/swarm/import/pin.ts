@@ -6,15 +6,15 @@ import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { hasVolumePerSlot, hostsOf, replicasOf, type SlotPlaces } from './places.ts'
 
 export type Pin =
-  /** The service's own constraint names the node. */
+  /** No constraint is needed, because the service already has one that names the node. */
   | { readonly kind: 'needless' }
   | { readonly kind: 'impossible'; readonly why: string }
   | {
       readonly kind: 'constraint'
       readonly constraint: string
-      /** The label that the nodes with data need, because constraints cannot say "or". */
+      /** A label to put on the nodes that have data. The constraint tests this label, because it cannot say "host A or host B". */
       readonly nodeLabel?: string
-      /** Prevents replicas that had separate volumes from running on one node and sharing a volume. */
+      /** Limit of replicas per node, so that replicas that had separate volumes do not run on one node and share a volume. */
       readonly maxReplicas?: number
     }
 

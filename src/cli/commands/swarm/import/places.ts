@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../../../../api/spec.ts'
 /** Host names by slot. */
 export type SlotPlaces = ReadonlyMap<number, string>
 
-/** By name of the service. */
+/** The host of each slot, by the name of the service. */
 export type Places = ReadonlyMap<string, SlotPlaces>
 
 /** Directories of the running system, which services mount to reach the engine or devices. */

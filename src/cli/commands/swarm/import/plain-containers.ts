@@ -13,7 +13,7 @@ interface Container {
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, unknown>> | null } | null
 }
 
-/** Docker has such a task for each network of a running plain container. */
+/** An attachment task. Docker's Swarm has one for each of its networks that a running plain container uses. */
 interface Attachment extends Pick<TaskJson, 'NodeID'> {
   readonly Spec?: { readonly NetworkAttachmentSpec?: { readonly ContainerID?: string } }
   readonly NetworksAttachments?: readonly { readonly Network?: { readonly Spec?: { readonly Name?: string } } }[]

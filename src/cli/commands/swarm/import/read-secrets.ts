@@ -176,7 +176,7 @@ async function readThroughService(
     )
   }
   const Image = image ?? (await findImage(client))
-  // An earlier import may have been killed before it removed the service.
+  // A leftover temporary service is removed first, because an earlier import may have been killed before it could do so.
   await removeService(client)
   const files = [...secrets.keys()].map((name, i) => ({ name, file: `${i}` }))
   const body = {

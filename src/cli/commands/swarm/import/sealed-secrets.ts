@@ -5,7 +5,10 @@ import { openAgeFile, sealWithPassphrase, toAgeText } from '../../../../lib/cryp
 import { CodedError, errorMessage } from '../../../../lib/errors.ts'
 import { CliError } from '../../../line/cli-error.ts'
 
-/** @param contents the contents of the secrets, by name @returns the text of the age file, or '' without secrets */
+/**
+ * @param contents the contents of the secrets, by name
+ * @returns the text of the age file, or '' without secrets
+ */
 export async function sealSecrets(contents: ReadonlyMap<string, Buffer>, passphrase: string): Promise<string> {
   if (contents.size === 0) return ''
   const secrets = Object.fromEntries([...contents].map(([name, data]) => [name, data.toString('base64')]))

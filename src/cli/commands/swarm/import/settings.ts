@@ -42,7 +42,7 @@ function swarmChange(wanted: SwarmSpec | undefined, swarm: SwarmJson): readonly 
   ]
 }
 
-/** Applies the settings of `wanted`, except the cluster's name, accesses, keys, certificates and timing of elections. */
+/** Applies the settings of `wanted`, except the cluster's name, its users' access, keys, certificates and the timing of elections. */
 function withSettings(spec: SwarmSpec, wanted: SwarmSpec): SwarmSpec {
   const { Raft, CAConfig } = wanted
   return {
@@ -84,7 +84,7 @@ function nodeChange({ nodes }: SwarmFile, node: NodeJson): readonly SettingChang
   ]
 }
 
-/** Never changes a manager to a worker, because the cluster might lose its only manager. */
+/** Applies the file's settings to a node's spec. A manager is never demoted, because the cluster might lose its only manager. */
 function withNodeSettings(spec: NodeSpec, { Labels, Availability, Role }: NodeSpec): NodeSpec {
   return {
     ...spec,

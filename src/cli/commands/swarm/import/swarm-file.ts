@@ -17,7 +17,7 @@ import { jsonOf, yamlMap } from './json-yaml.ts'
 import type { Places } from './places.ts'
 
 const FORMAT = 2
-/** Format 1 differs only in that it has no places. */
+/** The file formats that can be read. Format 1 differs only in that it does not say which node has each slot's data (`places`). */
 const READ_FORMATS: readonly unknown[] = [1, FORMAT]
 
 /**
@@ -36,7 +36,7 @@ export interface SwarmSettings {
 /** Each map has the objects of one kind by name, and the objects themselves have no `Name`. */
 export interface SwarmFile {
   readonly swarm: SwarmSettings
-  /** By host name. */
+  /** The specs of the nodes, by host name. */
   readonly nodes: ReadonlyMap<string, NodeSpec>
   readonly networks: ReadonlyMap<string, Omit<WantedNetwork, 'Name'>>
   /** Secrets without their contents, which are in `sealed`. */
