@@ -1,4 +1,5 @@
-// Buttons for the actions that the user may run. The page's shell shows the dialog, because an action may remove its own button.
+// Buttons for the actions that the user may run. The confirmation dialog belongs to the page's outer frame (shell/shell.tsx) and not to the
+// button, because an action may remove its own button.
 
 import { type ComponentChildren, createContext, type VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'

@@ -20,7 +20,7 @@ export interface Preview {
   readonly isReading?: boolean
   /** why the action cannot be done now */
   readonly obstacle?: string | undefined
-  /** set if the obstacle is a change that the user only needs to acknowledge */
+  /** Acknowledges that the object has changed since the dialog was opened. Set only if that change is the obstacle. */
   readonly accept?: () => void
 }
 
@@ -79,7 +79,10 @@ function useStackPreview(action: Extract<PlainAction, { kind: 'roll-back-stack' 
   return { changes, obstacle: 'The stack has changed since you opened this dialog.', accept }
 }
 
-/** @returns the first value, and a function that replaces it with the present one */
+/**
+ * Holds on to the first defined value of `now`.
+ * @returns the held value, and a function that replaces it with the current value of `now`
+ */
 function useShown<T>(now: T | undefined): readonly [T | undefined, () => void] {
   const [shown, setShown] = useState(now)
   if (shown === undefined && now !== undefined) setShown(now)

@@ -8,7 +8,7 @@ import { openStream } from '../client/open-stream.ts'
 export interface Run {
   readonly action: PageAction
   readonly output: string
-  /** undefined while the command runs */
+  /** how the command has ended; undefined while it runs */
   readonly end?: StreamEnd
 }
 

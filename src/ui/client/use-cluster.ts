@@ -11,7 +11,7 @@ import type { Snapshot } from '../model/snapshot.ts'
 import type { Loaded } from './use-json.ts'
 
 export interface Cluster {
-  /** a new object after each change, so it serves as the trigger of `useJson` */
+  /** the cluster's current state; each change gives a new object, so it can be passed to `useJson` as its `trigger` */
   readonly snapshot: Snapshot
   /** false while the connection to the manager is lost, so that the snapshot may be stale */
   readonly isLive: boolean
@@ -28,7 +28,7 @@ export function useCluster(): Cluster {
   return cluster
 }
 
-/** The page lists only what the user sees, so the stack of an object needs no check. */
+/** Whether the user's role allows the action. An object's stack needs no check, because the page lists only what the user may see. */
 export function useMay(action: Action): boolean {
   return useCluster().user.Actions.includes(action)
 }

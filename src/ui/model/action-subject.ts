@@ -8,7 +8,7 @@ import { type Snapshot, serviceNamed, servicesOf } from './snapshot.ts'
 
 export interface Subject {
   readonly noun: 'service' | 'stack' | 'node'
-  /** undefined if no object has the name in the action */
+  /** the object's id; undefined if no object has the name that the action uses */
   readonly id: string | undefined
 }
 

@@ -9,12 +9,12 @@ export interface Tile extends Condition {
   readonly id: string
   readonly service: string
   readonly stack: string
-  /** 0 for a global service */
+  /** the task's slot number; 0 for a global service */
   readonly slot: number
 }
 
 export interface Column {
-  /** undefined for the tasks that wait for a node */
+  /** the column's node; undefined for the column of tasks that wait for a node */
   readonly node: OverviewNode | undefined
   readonly tiles: readonly Tile[]
 }

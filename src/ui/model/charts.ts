@@ -14,7 +14,7 @@ export interface Chart {
   readonly title: string
   readonly timesMs: readonly number[]
   readonly curves: readonly Curve[]
-  /** only those that are set */
+  /** the service's limit and reservation for this resource, each only if it is set */
   readonly bounds: readonly { readonly name: 'limit' | 'reserved'; readonly amount: number }[]
   /** the axis reaches at least this far, so that the noise of an idle service stays flat */
   readonly leastTop: number

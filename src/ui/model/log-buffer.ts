@@ -5,7 +5,7 @@ import type { LogLine } from './log-reader.ts'
 
 export const LOG_LIMITS = { lines: 200_000, characters: 20_000_000 } as const
 
-/** The newest line of a task's stdout or stderr, and how many lines have its timestamp. */
+/** How far a task's stdout or stderr has been read: the timestamp of the newest line, and the number of lines with that timestamp. */
 interface Mark {
   readonly stamp: string
   count: number
@@ -13,14 +13,14 @@ interface Mark {
 
 /** A new stream starts up to this much earlier, because nodes' lines may arrive out of order, and their clocks may differ. */
 const OVERLAP_MS = 10_000
-/** Dropping lines shifts all others in the array, so a tenth is dropped at a time. */
+/** The share of its limit to which a full buffer is cut. A tenth is dropped at once, because each drop shifts all other lines. */
 const KEPT_SHARE = 0.9
 
 export class LogBuffer {
   readonly #lines: LogLine[] = []
   readonly #marks = new Map<string, Mark>()
   readonly #counts = new Map<string, number>()
-  /** the marks that the current stream has not passed yet */
+  /** After a reconnect: the marks that the new stream has not passed yet. Lines up to such a mark are repetitions, and are skipped. */
   #repeated = new Map<string, Mark>()
   #characters = 0
   #dropped = 0
@@ -35,7 +35,9 @@ export class LogBuffer {
     return this.#dropped
   }
 
-  /** The largest number of lines from one task. Tasks that are no longer in the store count as one, as they do for `tail`. */
+  /**
+   * The largest number of lines from one task. All tasks that are no longer in the store count as a single task, as for the API's `tail`.
+   */
   get longestTail(): number {
     return [...this.#counts.values()].reduce((most, count) => Math.max(most, count), 0)
   }

@@ -10,11 +10,11 @@ export interface LogLine {
   readonly kind: 'stdout' | 'stderr' | 'notice'
   readonly text: string
   readonly isCut: boolean
-  /** only if the task is no longer in the store; a global service has the slot 0 */
+  /** the task's slot (0 for a global service) and node; set only if the task is no longer in the store */
   readonly kept?: { readonly slot: number; readonly nodeId: string }
 }
 
-/** including the timestamp and the details, which take about 200 bytes */
+/** Longer lines are cut. The limit includes the timestamp and the details, which take about 200 bytes. */
 export const LINE_BYTES_MAX = 4_096
 
 const HEADER_BYTES = 8
@@ -26,9 +26,12 @@ export class LogReader {
   readonly #decoder = new TextDecoder()
   readonly #header = new Uint8Array(HEADER_BYTES)
   readonly #kept = new Uint8Array(LINE_BYTES_MAX)
-  /** An engine splits a line of more than 16 KiB into frames with one timestamp. This is that timestamp, by task and stream. */
+  /**
+   * The timestamp of each unfinished long line, by task and stream. An engine splits a line of more than 16 KiB into several frames, which
+   * all have the same timestamp.
+   */
   readonly #unfinished = new Map<string, string>()
-  /** The log of a service with a TTY has no frames. It begins with a timestamp's digit. */
+  /** Whether the log is divided into frames. The log of a service with a TTY is not, which shows in its first byte: a timestamp's digit. */
   #isFramed: boolean | undefined
   #headerBytes = 0
   #lineBytes = 0

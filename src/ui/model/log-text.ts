@@ -21,7 +21,7 @@ export function gapsOf({ headers }: StreamStart, search: string): LogGaps {
   }
 }
 
-/** The pattern that finds exactly this text, for the nodes and for the page. */
+/** Escapes the text into a regular expression that matches it literally. Both the nodes and the page search with this expression. */
 export function literalPattern(text: string): string {
   return text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
 }

@@ -14,7 +14,7 @@ export function momentText(atMs: number, nowMs: number): string {
   return (isToday ? OF_TODAY : OF_ANOTHER_DAY).format(atMs)
 }
 
-/** Enough to tell the tasks of one service apart. */
+/** The first characters of an id, which are enough to tell the tasks of one service apart. */
 export function shortId(id: string): string {
   return id.slice(0, 6)
 }

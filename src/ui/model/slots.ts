@@ -17,9 +17,9 @@ export interface Slot {
 
 export interface UpdateStep {
   readonly slot: string
-  /** undefined if the slot is new, or its old task is no longer in the task history */
+  /** the task that the update replaces; undefined if the slot is new, or its old task is no longer in the task history */
   readonly from: TaskJson | undefined
-  /** undefined until the update reaches the slot */
+  /** the new task; undefined until the update reaches the slot */
   readonly to: TaskJson | undefined
   readonly condition: Condition
 }
@@ -33,7 +33,10 @@ export function keptSlotName({ slot, nodeId }: NonNullable<LogLine['kept']>, sna
   return slot === 0 ? nodeName(snapshot, { NodeID: nodeId }) : String(slot)
 }
 
-/** Task lists are large, because each task repeats the spec. So the page fetches at most about 100 current tasks a second. */
+/**
+ * The pause between two fetches of a service's task list. Such lists are large, because each task repeats the spec, so the page fetches at
+ * most about 100 current tasks a second.
+ */
 export function taskListPauseMs(taskCount: number): number {
   return Math.min(taskCount * 10, 60_000)
 }
@@ -47,7 +50,10 @@ export function slotsOf(tasks: readonly TaskJson[], snapshot: Snapshot): readonl
   return [...slots].map(([name, all]) => ({ name, tasks: all })).sort((a, b) => compareNatural(a.name, b.name))
 }
 
-/** The live snapshot is newer than the list of tasks, but has no task that has ended. */
+/**
+ * The state to show for a task. It comes from the live snapshot, which is newer than the fetched task. Ended tasks are not in the snapshot,
+ * so their own status is used.
+ */
 export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Snapshot): Condition {
   const live = tasks.get(ID)
   if (live) return taskCondition(live, nodes.get(live.NodeID))

@@ -48,7 +48,7 @@ export function serviceNamed({ services }: Snapshot, name: string): OverviewServ
   return [...services.values()].find(({ Name }) => Name === name)
 }
 
-/** The node of a lost task cannot report, so the task's stored state and time are those from before. */
+/** Whether the node is down. It then cannot report, so the stored state and time of its tasks date from before the outage. */
 export function isOnLostNode({ nodes }: Snapshot, nodeId = ''): boolean {
   return nodes.get(nodeId)?.State === 'down'
 }

@@ -60,7 +60,10 @@ export function usesVolume({ Name }: OverviewService, { Slots }: VolumeJson): bo
   return Slots.some((slot) => slot.replace(/\.[^.]*$/, '') === Name)
 }
 
-/** Each box is placed at the middle row of its services, or lower if that row is taken. */
+/**
+ * Lays out the left or the right column. Each box is placed at the mean row of the services that it is connected to, or lower if that row
+ * is taken.
+ */
 function side(column: 0 | 2, ties: readonly Tie[]): readonly { box: Box; services: readonly Box[] }[] {
   const wishes = [...groupBy(ties, ({ kind, name }) => `${kind} ${name}`)].map(([key, own]) => {
     const services = own.map(({ service }) => service)

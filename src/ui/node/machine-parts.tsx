@@ -12,7 +12,7 @@ import { Table } from '../parts/table.tsx'
 interface ReservationsProps {
   readonly node: OverviewNode
   readonly machine: MachineJson
-  /** undefined if the node does not answer */
+  /** the resources in use on the node; undefined if the node does not answer */
   readonly used: UsageValues | undefined
 }
 

@@ -20,7 +20,7 @@ import { moveFocus } from '../parts/move-focus.ts'
 import { USAGE_EVERY_MS } from '../parts/service-table.tsx'
 import { useShowMore } from '../parts/show-more.tsx'
 
-/** With more tasks on a node, tiles become squares, so that the whole cluster still fits on a screen. */
+/** If a node has more tasks than this, tiles become squares without names, so that the whole cluster still fits on a screen. */
 const NAMED_TILES_MAX = 14
 const TILES_MAX = 140
 
@@ -132,7 +132,7 @@ export function NodeAction({
   readonly isSmall?: boolean
 }): VNode {
   const { nodes } = useCluster().snapshot
-  // A machine that has rejoined has the same name as its old node.
+  // The action uses the node's id if another node has the same name, as happens when a machine has left and joined again.
   const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
   const kind = node.Availability === 'active' ? 'drain' : 'activate'
   return <ActionButton action={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall={isSmall} />
@@ -140,7 +140,7 @@ export function NodeAction({
 
 interface TaskTileProps {
   readonly tile: Tile
-  /** Tab stops once in each node, and the arrow keys reach its other tasks. */
+  /** Whether this is the node's first tile. The Tab key stops only at first tiles; the arrow keys reach the others. */
   readonly isFirst: boolean
   readonly isDense: boolean
 }

@@ -44,7 +44,7 @@ export function Overview(): VNode {
   )
 }
 
-/** A missing replica counts as a problem only after a grace period. Until then, the service counts as `changing`. */
+/** The notice that there are no problems. `changing` counts services whose missing replicas are still within their grace period. */
 function NoProblem({ changing }: { readonly changing: number }): VNode {
   const tone = changing > 0 ? 'busy' : 'good'
   return (

@@ -14,7 +14,7 @@ interface ReleaseChangesProps {
   readonly before: ReleaseJson | undefined
 }
 
-/** The interval is long, because the specs of a release never change. */
+/** The interval at which the changes are fetched again. It is long, because the specs of a release never change. */
 const EVERY_MS = 600_000
 
 const WORDS: Readonly<Record<ServiceDiff['change'], string>> = {

@@ -29,7 +29,7 @@ interface LogCardProps {
 
 interface LogBodyProps {
   readonly service: OverviewService
-  /** empty for all tasks */
+  /** the task whose log is shown; empty for all tasks */
   readonly taskId: string
   readonly search: string
   readonly names: ReadonlyMap<string, string>
@@ -48,7 +48,7 @@ export function LogCard({ service, slots }: LogCardProps): VNode {
   const [typed, setTyped] = useState('')
   const [search, setSearch] = useState('')
   const [taskId, setTaskId] = useState('')
-  // Names are never removed, because a line stays in the log after its task has left the task history.
+  // The display name of each task, by id. Entries are never removed, because a task's lines stay after it has left the task history.
   const names = useMemo(() => new Map<string, string>(), [])
   const tasks = slots.flatMap(({ name, tasks: all }) => all.map((task) => ({ ...task, slot: name })))
   for (const { ID, slot } of tasks) names.set(ID, `${shortName(service.Name, service.Stack)}.${slot}`)

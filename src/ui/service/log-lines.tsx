@@ -18,7 +18,7 @@ interface LogLinesProps {
   readonly emptyText: string
 }
 
-/** A copy of the lines, because a burst of new lines would soon push the lines that the user is reading out of the buffer. */
+/** The lines that are shown while the user has scrolled up. They are a copy, because new lines would soon push them out of the buffer. */
 interface Held {
   readonly buffer: LogBuffer
   readonly lines: readonly LogLine[]
@@ -27,7 +27,7 @@ interface Held {
 
 const ROW_PX = 20
 const VISIBLE_ROWS = 22
-/** above and below the visible rows, so that fast scrolling shows no gap */
+/** The number of extra rows that are rendered above and below the visible ones, so that fast scrolling shows no gap. */
 const SPARE_ROWS = 30
 const UPWARD_KEYS: ReadonlySet<string> = new Set(['Home', 'PageUp', 'ArrowUp'])
 
@@ -61,7 +61,8 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
     placedPx.current = 0
     setHeld(undefined)
   }
-  // Browsers animate scrolling, and a new line would cancel the animation. So the key or wheel event itself stops the following.
+  // The key or wheel event itself stops the automatic scrolling to the end. Browsers animate the user's scrolling, and a new line would
+  // cancel that animation.
   const pause = (): void => {
     const { scrollTop, scrollHeight, clientHeight } = scroller.current!
     if (held || !buffer || scrollHeight <= clientHeight) return
@@ -154,7 +155,10 @@ function isAtTheEnd({ scrollTop, scrollHeight, clientHeight }: Element): boolean
   return scrollHeight - scrollTop - clientHeight < 2
 }
 
-/** The browser also scrolls up when old lines are dropped, but then it stays at the end. */
+/**
+ * Whether the user has scrolled up. A lower scroll position alone does not show that: the position also falls when old lines are dropped,
+ * but then the view stays at the end.
+ */
 function hasLeftTheEnd(element: Element, placedPx: number): boolean {
   return element.scrollTop < placedPx && !isAtTheEnd(element)
 }

@@ -29,7 +29,10 @@ import { UpdateCard } from './update-card.tsx'
 import { UsageCard } from './usage-card.tsx'
 import { WhyCard } from './why-card.tsx'
 
-/** The live snapshot triggers a read at each change. This interval only finds what the snapshot lacks, such as a failing health check. */
+/**
+ * The polling interval. Each change of the live snapshot triggers a read anyway, so polling only finds what the snapshot lacks, such as a
+ * failing health check.
+ */
 const EVERY_MS = 10_000
 
 export function ServiceView({ service }: { readonly service: OverviewService }): VNode {

@@ -1,4 +1,5 @@
-// A service's spec, field by field. It opens on request, because its environment may hold passwords and a screen may be shared.
+// A service's spec, field by field. The card is closed until the user opens it, because environment variables may hold passwords, and the
+// user may be sharing the screen.
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'

@@ -33,7 +33,7 @@ interface TaskRowProps {
   readonly task: TaskJson
   readonly name: string
   readonly isEarlier: boolean
-  /** empty ones are left out */
+  /** remarks about the task; empty strings are not shown */
   readonly remarks: readonly string[]
   readonly children?: ComponentChildren
 }

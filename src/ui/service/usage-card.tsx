@@ -15,13 +15,13 @@ import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { Plot } from './plot.tsx'
 
 const SPANS_IN_HOURS = [1, 6, 24]
-/** The nodes take a sample this often. */
+/** The interval at which the usage is fetched. The nodes take a sample equally often. */
 const EVERY_MS = 15_000
 
 export function UsageCard({ service: { ID, Name } }: { readonly service: OverviewService }): VNode {
   const [hours, setHours] = useState(1)
   const { value, error } = useJson<UsageJson>(apiPath`/swarmd/stats?by=service&service=${ID}&since=${hours}h`, EVERY_MS)
-  // The plots of the last span stay until the next ones arrive, so that the page does not jump.
+  // When the user selects another time span, the old plots stay until the new data arrives, so that the page does not jump.
   const shown = useRef(value)
   shown.current = value ?? shown.current
   const tools = (

@@ -15,7 +15,7 @@ export interface LogQuery {
   /** True for a service's log, which is reopened even if a manager ends the stream without an error. */
   readonly isEndless: boolean
   readonly search: string
-  /** lines of each task */
+  /** how many past lines to fetch for each task */
   readonly tail: number
 }
 

@@ -18,7 +18,7 @@ interface SidebarProps {
   readonly onSkip: () => void
 }
 
-/** The other entries can be found with the search. */
+/** Maximum number of stacks, or of services, in one list of the sidebar. The user finds the others with the search. */
 const LINKS_MAX = 40
 
 export function Sidebar({ place, isLive, onSkip }: SidebarProps): VNode {

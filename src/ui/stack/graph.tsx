@@ -31,7 +31,7 @@ const COLUMNS = [
 export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
   const { snapshot, status } = useCluster()
   const scroller = useRef<HTMLDivElement>(null)
-  // A phone has room for one column, and the services are in the middle one.
+  // Scrolls the graph to its middle column, which has the services, because a phone has room for only one column.
   useLayoutEffect(() => {
     const element = scroller.current!
     element.scrollLeft = (element.scrollWidth - element.clientWidth) / 2

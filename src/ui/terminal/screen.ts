@@ -1,4 +1,4 @@
-// The terminal emulator. This is the entry of a bundle of its own, which the page loads when somebody opens a terminal.
+// The terminal emulator. This file is the entry point of a separate bundle, which the page loads only when somebody opens a terminal.
 
 import '@xterm/xterm/css/xterm.css'
 import { FitAddon } from '@xterm/addon-fit'
