@@ -62,17 +62,20 @@ export interface AgentOptions {
   readonly executor: Executor
   /** the data plane of this machine, which outlives the worker; undefined if the node has none */
   readonly dataPlane?: DataPlane
-  /** undefined if the node does not support volume commands */
+  /** executes the leader's commands about volumes; undefined if the node does not support them */
   readonly volumes?: NodeVolumes
-  /** undefined if the node does not support image commands */
+  /** executes the leader's commands about images; undefined if the node does not support them */
   readonly images?: NodeImages
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
-  /** run by the agent; undefined if the node measures no usage */
+  /** Measures what the tasks use, such as CPU and memory. The agent runs it. undefined if the node measures no usage. */
   readonly usage?: UsageMonitor
-  /** The agent passes container events to it, but the caller must run it. undefined if the node keeps no logs. */
+  /** Keeps the logs of ended tasks; undefined if the node keeps none. The agent passes container events to it, but does not run it. */
   readonly logs?: LogKeeper
-  /** reports on the containers after a planned stop of swarmd; undefined: managers then wait a minute for this node */
+  /**
+   * Starts the witness: a process that reports on this node's containers to the leader after a planned stop of swarmd. If undefined,
+   * managers wait a minute for this node to return.
+   */
   readonly witness?: WitnessHost
   /** opened and closed by `run` */
   readonly storage: WorkerStorage
@@ -88,8 +91,8 @@ export interface AgentOptions {
   /** adds labels, generic resources and certificates to the engine's description */
   readonly describe: (engine: NodeDescription) => NodeDescription
   /**
-   * Returns the ids of attachments whose plain container (`docker run --network`) exists, running or not. The worker
-   * releases all other attachments. Without this function, it releases none.
+   * Returns the ids of attachments whose plain container (`docker run --network`) exists, running or not. The worker releases all other
+   * attachments. If this option is not given, the worker never looks for unused attachments.
    */
   readonly attachmentsInUse?: () => Promise<ReadonlySet<string>>
   /** Called when a new session has delivered the complete assignments. */
@@ -102,7 +105,7 @@ export interface AgentOptions {
 
 export interface AgentRun {
   readonly signal: AbortSignal
-  /** Starts this node's manager. Called after a check has found no other machine that runs as the same manager. */
+  /** Starts this node's manager. The agent calls it once it has checked that no other machine runs with this node's identity. */
   readonly startManager?: (() => void) | undefined
 }
 
@@ -114,7 +117,7 @@ interface Running {
   readonly streams: StreamServer
 }
 
-/** One bucket ends at 200 ms, because other traffic may delay a heartbeat by that much. */
+/** Bucket limits of the heartbeat latency histogram. One is at 200 ms, because other traffic may delay a heartbeat by that much. */
 const HEARTBEAT_BUCKETS_MS = [1, 2.5, 5, 10, 25, 50, 100, 200, 500, 1000, 2500, 5000]
 
 export class Agent {
@@ -132,7 +135,10 @@ export class Agent {
   readonly #reporter: DataPlaneReporter
   readonly #stop: PlannedStop
   #previousSessionId = ''
-  /** True if the description changed while there was no session. The next session's `hello` may have been sent before the change. */
+  /**
+   * True if the node's description changed while there was no session. The description is then sent after the next `welcome`, because that
+   * session's `hello` may have been sent before the change.
+   */
   #hasUnsentDescription = false
   /** whether the manager of the last session is new enough to support data planes */
   #managerKnowsDataPlane = false
@@ -282,12 +288,15 @@ export class Agent {
     this.#reporter.setOwnProblems(problems)
   }
 
-  /** Call this before the worker stops for good, so that managers do not wait for its return. */
+  /** Call this before the worker stops for good, so that managers do not wait for the worker to return. */
   announceLeave(): void {
     this.#stop.announceLeave()
   }
 
-  /** Call this before a planned stop of the worker, since its machine may be shutting down. Takes a few seconds at most. */
+  /**
+   * Prepares a planned stop of the worker: moves traffic away from this node's tasks, because the machine may be shutting down. Call it
+   * before the stop. It takes a few seconds at most.
+   */
   depart(): Promise<void> {
     if (!this.#tasks) return Promise.resolve()
     const { current } = this.#sessions

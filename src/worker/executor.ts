@@ -19,7 +19,7 @@ export interface ObservedContainer {
   readonly exitCode: number
   /** the engine's error about the container; usually empty */
   readonly error: string
-  /** valid only while the container runs */
+  /** the result of the container's health check; valid only while the container runs */
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy'
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
@@ -84,7 +84,10 @@ export interface Executor {
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
   prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer>
-  /** Gets an image as `prepare` would. @returns undefined if the engine has it now. An executor without this method needs no images. */
+  /**
+   * Gets an image as `prepare` would. An executor that needs no images omits this method.
+   * @returns why the image is still missing; undefined if the engine has it now
+   */
   fetchImage?(command: NextImage, signal: AbortSignal): Promise<MissingImage | undefined>
   /**
    * Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. If the engine
@@ -98,7 +101,9 @@ export interface Executor {
    * not run or its process is not visible. Never throws.
    */
   listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined>
-  /** Number of TCP sockets in the container's network namespace, with listeners. Far cheaper than `listeningPorts`. Never throws. */
+  /**
+   * The number of TCP sockets in the container's network namespace, including listeners. Far cheaper than `listeningPorts`. Never throws.
+   */
   socketCount(container: ObservedContainer): number | undefined
   /**
    * Runs the task's hooks of this phase in order, each within its time limit. The first failure throws TASK_FAILED with the end of the
@@ -120,7 +125,7 @@ export interface Executor {
    * The container's log as frames with timestamps (api/logs/log-frames.ts). Output of a terminal becomes stdout frames.
    */
   logs(container: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
-  /** Access to the table and the Caddy configuration of a proxy's task. */
+  /** Gives access to the routing table and the Caddy configuration of a proxy's task. */
   proxyAccess?(taskId: string): ProxyAccess
   /** The folder of this machine with the access log of a proxy's container; undefined if it has none. */
   accessLogFolder?(container: ObservedContainer): Promise<string | undefined>

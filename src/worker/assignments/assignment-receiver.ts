@@ -33,7 +33,10 @@ export interface AssignmentReceiverOptions {
 
 export class AssignmentReceiver {
   readonly #options: AssignmentReceiverOptions
-  /** Marks `hello` as answered. Called only on the complete assignments, because they may say that a waiting task must not start. */
+  /**
+   * Records that the leader has answered `hello`, which lets tasks start that need recent contact with a leader. It is called only when the
+   * complete assignments have arrived, because these may say that such a task must not start after all.
+   */
   #helloAnswered: () => void = () => {}
 
   constructor(options: AssignmentReceiverOptions) {
@@ -77,15 +80,15 @@ export class AssignmentReceiver {
       if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
       else tasks.assign(assigned.task)
     }
-    // Tasks may be waiting for a secret, config or login. None waits for a network, which arrives with its first task.
+    // Tasks may be waiting for a secret, config or registry login. No task waits for a network: it arrives with the first task on it.
     if (change.set.some(({ kind }) => kind !== 'task' && kind !== 'network')) tasks.pokeAll()
-    // Records are passed on after the tasks, because the tasks decide which addresses are still in use. An older manager sends no records,
-    // so the data plane keeps those that it has.
+    // The data plane gets its records after the task manager has got the tasks, because the tasks decide which addresses are still in use.
+    // An older manager sends no records; the data plane then keeps the records that it has.
     if (sendsRecords()) link.accept({ ...change, ...change.records }, message.sequence)
     if (!message.quiet) link.answer()
     if (!change.complete) return
     this.#helloAnswered()
-    // If the leader has not resent the objects, it already has every status.
+    // A leader that has not resent the tasks already has all their statuses, so there is nothing to report to it.
     if (replacesObjects(change)) this.#reportNews()
     tasks.confirm()
     onComplete()

@@ -13,13 +13,16 @@ import type { ResolvedTask } from '../executor.ts'
 
 export type AssignmentsMessage = Extract<ManagerMessage, { kind: 'assignments' }>
 
-/** objects from which containers are created */
+/** An assigned task, secret, config, network or registry login: everything in the assignments except data plane records. */
 export type AssignedObject = Exclude<Assigned, DataPlaneRecord>
 
 export interface AssignmentChange {
   /** true: the set replaces all earlier assignments */
   readonly complete: boolean
-  /** When a session is resumed, a complete set replaces only these sections of the assignments. undefined: it replaces all. */
+  /**
+   * The sections of the assignments (see api/resumption.ts) that a complete set replaces when a session is resumed. undefined: a complete
+   * set replaces all sections.
+   */
   readonly outdated: ReadonlySet<string> | undefined
   /** sorted by kind and id */
   readonly set: readonly AssignedObject[]
@@ -66,7 +69,10 @@ interface Parts {
 
 export class AssignmentSet {
   readonly #objects = new Map<string, AssignedObject>()
-  /** Digest of each section of the assignments. Not saved, because a restarted worker has lost secret payloads and records. */
+  /**
+   * The digest of each section of the assignments (see api/resumption.ts). Digests are not stored on disk: a restarted worker has lost the
+   * payloads of secrets and the data plane records, so it needs every section again.
+   */
   readonly #digests = new Map<string, number>()
   #sequence: number | undefined
   /** parts of a change that the manager sends in several messages, until the last part has arrived */
@@ -112,7 +118,10 @@ export class AssignmentSet {
     return [...this.#digests].slice(0, LIMITS.resumedSections)
   }
 
-  /** @returns see `AssignmentChange.outdated` */
+  /**
+   * Stores the digests that a message carries.
+   * @returns the sections that the message replaces, as in `AssignmentChange.outdated`
+   */
   #noteDigests(complete: boolean, summary: UpdateSummary | undefined): ReadonlySet<string> | undefined {
     const kept = new Set(summary?.kept)
     const outdated = complete ? [...this.#digests.keys()].filter((section) => !kept.has(section)) : []

@@ -16,7 +16,7 @@ export interface AttachedContainer {
 /** The fields that are read from GET /containers/json. */
 interface ConnectedContainer {
   readonly Id: string
-  /** `/NAME`, and `/OTHER/ALIAS` for each link to the container */
+  /** `/NAME`, plus `/OTHER/ALIAS` for each other container that refers to this one with `docker run --link` */
   readonly Names: readonly string[] | null
   readonly State: string
   /** in seconds since 1970 */
@@ -57,7 +57,8 @@ export async function attachmentsInUse(
   return new Map(
     attachments.flatMap((attachment) =>
       attachmentKeys(attachment).flatMap((key) => {
-        // A stopped container may have the same address from an earlier network of the same name.
+        // Several containers can match: a stopped one may have got the same address from an earlier network of the same name. So prefer the
+        // container for which the attachment was made.
         const found = byKey.get(key) ?? []
         const container = found.find(({ id, name }) => belongsTo(attachment, id, [`/${name}`])) ?? found[0]
         return container ? [[attachment.id, container] as const] : []
@@ -66,7 +67,10 @@ export async function attachmentsInUse(
   )
 }
 
-/** Ids of cluster networks, by each name that their engine networks can have. Containers keep that name after a `network prune`. */
+/**
+ * Maps each name that the engine may use for a cluster network to that network's id. A container still lists a network under that name
+ * after `network prune` has removed the network from the engine.
+ */
 export function idsByPartName(networks: ReadonlyMap<string, Network>): ReadonlyMap<string, string> {
   return new Map(
     [...networks.values()].flatMap(({ id, spec: { Name = '' } }) => [

@@ -1,5 +1,6 @@
-// Removes built images that no release, service or task uses any more. It runs even if the clean-up is off, because each deployment with
-// --build leaves an image on every node. Tags are removed without force, so an image with a container or another tag stays.
+// Removes images that were built by a deployment with --build and that no release, service or task uses any more. This runs even if the
+// general clean-up (clean-up.ts) is off, because each such deployment leaves an image on every node. Tags are removed without force, so an
+// image stays if a container uses it or it has another tag.
 
 import { parseBuiltImage, withVariantNames } from '../../api/images/built-image.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'

@@ -19,10 +19,13 @@ const O_PATH = 0o10000000
 const TIMEOUT_MS = 60_000
 /** Only this many characters of an answer are kept, from its end: Caddy's errors name their cause last. */
 const MAX_ERROR = 300
-/** Halves the time that Go's garbage collector takes, and costs about 20 MiB of memory. */
+/** This setting for Caddy halves the time that Go's garbage collector takes, and costs about 20 MiB of memory. */
 const FEWER_COLLECTIONS = 'GOGC=200'
 
-/** The spec of a proxy's container, without the mount that `proxyFolder` replaces, and with a volume for the access log. */
+/**
+ * Adapts the spec of a proxy's container: adds a volume for the access log, sets GOGC unless the spec does, and removes the mount at
+ * PROXY_FOLDER, because `proxyFolder` provides that mount.
+ */
 export function proxyContainerSpec(spec: ContainerSpec): ContainerSpec {
   const own = (spec.Mounts ?? []).filter(({ Target }) => Target !== PROXY_FOLDER && Target !== LOG_FOLDER)
   const { Env = [] } = spec
@@ -60,15 +63,15 @@ export async function loadedId(files: TaskFiles, taskId: string, signal: AbortSi
   return (await ask(files, taskId, { method: 'GET', path: '/config/@id' }, signal)).replaceAll('"', '')
 }
 
-/** Returns the last MAX_ERROR characters of the answer. */
+/** Sends a request to Caddy's admin API, and returns the last MAX_ERROR characters of the answer. */
 async function ask(
   files: TaskFiles,
   taskId: string,
   { method, path, body }: { readonly method: string; readonly path: string; readonly body?: string },
   signal: AbortSignal,
 ): Promise<string> {
-  // Open without following symlinks: the container can write to the folder, and could plant a link to another socket of the host. The
-  // descriptor's path in /proc also stays within the length limit of socket paths.
+  // Open the socket's file without following symlinks: the container can write to the folder, and could plant a link to another socket of
+  // the host. Connecting through the descriptor's path in /proc also avoids the length limit of socket paths.
   const file = await open(join(proxyFolderOf(files, taskId), ADMIN_SOCKET), O_PATH | constants.O_NOFOLLOW)
   try {
     if (!(await file.stat()).isSocket()) throw new CodedError('PROXY_REFUSED', `${ADMIN_SOCKET} is not a socket`)

@@ -1,5 +1,5 @@
 // Decides which images and containers a clean-up may remove. An image is in use while any container is based on it, running or not, or
-// while a task of this node or a kept release names it. Stopped containers of tasks are never removed here.
+// while a task of this node or a stored release names it. Stopped containers of tasks are never removed here.
 
 import type { CleanUpSettings } from '../../api/cluster-settings.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -14,7 +14,7 @@ export interface EngineContainer {
   readonly id: string
   readonly imageId: string
   readonly isTask: boolean
-  /** wall time; undefined if the container is not stopped */
+  /** the wall time at which the container stopped; undefined if it is not stopped */
   readonly stoppedAtMs: number | undefined
 }
 
@@ -24,7 +24,7 @@ export type UnusedSince = ReadonlyMap<string, number>
 export interface CleanUpState {
   readonly images: readonly EngineImage[]
   readonly containers: readonly EngineContainer[]
-  /** ids of the images of this node's tasks, and of the kept releases */
+  /** ids of the images that this node's tasks or the stored releases name */
   readonly taskImages: ReadonlySet<string>
   readonly unusedSince: UnusedSince
   readonly settings: CleanUpSettings

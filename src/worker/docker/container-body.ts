@@ -24,7 +24,7 @@ import { hostPorts, predefinedNetworks } from './task-networks.ts'
 
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id'
-/** Marks a container with `pre_stop` hooks, so that a worker still runs them after it has lost the task's assignment. */
+/** A label on containers that have `pre_stop` hooks. With it, a worker runs the hooks even if it has lost the task's assignment. */
 export const PRE_STOP_MARK = 'io.swarmctl.has-pre-stop'
 
 const HOSTNAME_BYTES_MAX = 64
@@ -38,7 +38,7 @@ export interface FileMount {
 /** The socket that containers get in place of the engine's socket. */
 export interface SocketSource {
   readonly path: string
-  /** True: the path is a shared mount point. A container that binds it as a slave sees later mounts there too. */
+  /** True if the path is a shared mount point. A container that binds it with `rslave` then also sees what is mounted there later. */
   readonly isShared: boolean
 }
 
@@ -49,24 +49,24 @@ export interface BodyNetworks {
   /** host-mode ports that the data plane publishes, not the engine */
   readonly ports?: readonly HostModePort[]
   /**
-   * number of networks that the container needs; older engines accept only one in this request, and get the others
-   * later
+   * How many networks the container needs in total. Older engines accept only one network in the create request, so the container is
+   * connected to the others afterwards.
    */
   readonly count: number
-  /** see ContainerNetworks; the task's own name servers are in the options of its end points */
+  /** see `ContainerNetworks.nameServer`; name servers from the task's spec are passed in the driver options of `endpoints` instead */
   readonly nameServer: string | undefined
 }
 
 /**
- * Label with the number of networks that a container needs. It shows whether a container still lacks some. Only
- * containers whose networks are connected one by one have it.
+ * A label with the number of networks that a container needs, from which the worker can tell whether some are not connected yet. It is set
+ * only on containers whose networks are connected one by one.
  */
 export const NETWORK_COUNT_LABEL = 'io.swarmctl.networks'
 
 export interface ContainerBodyOptions {
   /** the spec with expanded templates */
   readonly spec: ContainerSpec
-  /** values by name; they override the variables of the spec */
+  /** environment variables whose values come from secrets, by name; they override the variables of the spec */
   readonly secretVariables?: ReadonlyMap<string, string>
   /** secrets and configs as files on this machine */
   readonly files: readonly FileMount[]
@@ -196,7 +196,8 @@ function genericEnv(resourcesGiven: readonly GenericResource[]): readonly string
 }
 
 function resources(taskSpec: TaskSpec, spec: ContainerSpec): Record<string, unknown> {
-  // Reservations are only for the scheduler: the engine refuses one below 6 MB or above the limit.
+  // Reservations are not passed on, and serve only the scheduler: the engine would refuse a memory reservation below 6 MB
+  // or above the memory limit.
   const { Limits: limits, SwapBytes: swapBytes, MemorySwappiness: swappiness } = taskSpec.Resources ?? {}
   const memoryBytes = limits?.MemoryBytes ?? 0
   return {

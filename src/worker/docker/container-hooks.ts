@@ -1,5 +1,5 @@
-// Runs each of a task's hooks once. The plan and the progress are saved with the task's files, which survive a restart of swarmd. Like the
-// task's container, they do not survive a reboot.
+// Runs each of a task's hooks once. The plan of the hooks (hook-plan.ts) and their progress are saved among the task's files. These files
+// survive a restart of swarmd, but not a reboot, which ends the task's container too.
 
 import type { CommandHook, HookPhase } from '../../api/hooks/task-hooks.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -15,7 +15,7 @@ import type { TaskFiles } from './task-files.ts'
 
 interface Progress {
   readonly execId?: string
-  /** Set when the hook has ended; empty after a success. */
+  /** The hook's error message, or '' if it has succeeded. undefined until the hook has ended. */
   readonly error?: string
 }
 

@@ -1,4 +1,4 @@
-// Reads the logs of a task's container as log frames (see log-frames.ts): one message with its timestamp in each.
+// Reads the logs of a task's container as log frames (see log-frames.ts). Each frame holds one message with its timestamp.
 
 import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
@@ -30,7 +30,7 @@ export async function* containerLogs(
     const { Config: config } = await engine.docker(limited).getContainer(containerId).inspect()
     return { config, body: await engine.logs(containerId, query, limited) }
   }
-  // With `follow` there is no time limit: the request waits for an engine that hangs.
+  // With `follow`, opening the log has no time limit: if the engine hangs, the request keeps waiting.
   const { config, body } = await (follow ? open(signal) : engineAnswer(clock, signal, open))
   const end = () => body.destroy()
   signal.addEventListener('abort', end, { once: true })

@@ -12,7 +12,10 @@ export class ContainerProcesses {
     this.#proc = proc
   }
 
-  /** undefined until any container has been found in `#proc`. Checks only the main process, which is the last to exit. */
+  /**
+   * Whether the container still runs. Checks only its main process, which is the last to exit. Returns undefined as long as no container at
+   * all has been found in `#proc`.
+   */
   runs({ pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>): boolean | undefined {
     if (pid <= 0) return undefined
     if (this.#areVisible) return existsSync(`${this.#proc}/${pid}`)

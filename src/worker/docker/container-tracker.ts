@@ -29,11 +29,14 @@ interface Known {
 
 const RECONNECT_MS = { first: 50, max: 1_000 }
 const INSPECTS_AT_ONCE = 8
-/** `oom` is needed because an engine may notice an OOM kill only after the exit. `kill` may mean that the engine shuts down. */
+/**
+ * The container events to subscribe to. `oom` is needed because an engine may notice an OOM kill only after the container's exit. `kill` is
+ * needed because it may mean that the engine is shutting down.
+ */
 const EVENTS = ['start', 'die', 'destroy', 'health_status', 'oom', 'kill']
 /**
- * Intervals at which a starting container is inspected for failed health checks. The only event for a failed check is `exec_die`, which
- * would also fire for every check of every healthy container.
+ * Intervals at which a starting container is inspected for failed health checks. Polling is cheaper than events here: the only event for a
+ * failed check is `exec_die`, which also fires for every check of every healthy container.
  */
 const CHECK_LOOK_MS = { first: 2_000, max: 15_000 }
 
@@ -48,16 +51,19 @@ export class ContainerTracker {
   readonly #looks = new Map<string, Promise<ObservedContainer | undefined>>()
   readonly #starting = new Set<string>()
   readonly #stopping = new Set<string>()
-  /** A busy engine can send the event `oom` and still leave `OOMKilled` false. */
+  /** Ids of the containers for which an `oom` event has arrived. A busy engine can send that event and still leave `OOMKilled` false. */
   readonly #withOomEvent = new Set<string>()
   /** ids of tasks whose container is being created by this process */
   readonly #making = new Set<string>()
   /** timers for the next inspection of containers that wait for their first successful health check */
   readonly #checkLooks = new Map<string, Timer>()
-  /** reports a container's state to the watcher; set while events are read */
+  /** Inspects a container and reports its state to the watcher. Set only while the engine's events are being read. */
   #tell: ((containerId: string) => void) | undefined
   #count = 0
-  /** Set after another process has sent a signal to a container, until a check shows that the engine is not shutting down. */
+  /**
+   * The pending check of whether the engine is shutting down. It begins when another process sends a signal to a container, and is cleared
+   * if the engine turns out to be still running.
+   */
   #signalCheck: Promise<void> | undefined
 
   constructor(options: {
@@ -95,8 +101,8 @@ export class ContainerTracker {
   }
 
   /**
-   * Call this before the task's container is created with several requests, and the returned function afterwards. In between, the
-   * incomplete container is not removed.
+   * Call this before creating a task's container with several requests, and call the returned function afterwards. In between, the tracker
+   * does not remove the container for being incomplete.
    */
   making(taskId: string): () => void {
     this.#making.add(taskId)
@@ -128,7 +134,10 @@ export class ContainerTracker {
     return () => this.#starting.delete(containerId)
   }
 
-  /** Call this before this process stops a container, and the returned function afterwards. The cause of its exit is then known. */
+  /**
+   * Call this before this process stops a container, and call the returned function afterwards. In between, the container's exit is not
+   * attributed to a shutdown of the engine.
+   */
   stopping(containerId: string): () => void {
     this.#stopping.add(containerId)
     return () => this.#stopping.delete(containerId)
@@ -188,7 +197,10 @@ export class ContainerTracker {
     this.#checkLooks.set(containerId, timer)
   }
 
-  /** Marks an exit caused by a shutdown of the engine or machine. Exit code 0 gets an error, so the task does not count as complete. */
+  /**
+   * Marks the container if a shutdown of the engine or machine has caused its exit. If the exit code is 0, this also sets an error, so that
+   * the task does not count as complete.
+   */
   async #withCause(container: ObservedContainer, finishedAt: string): Promise<ObservedContainer> {
     const { containerId, state, exitCode, error } = container
     if (state !== 'exited' || this.#stopping.has(containerId)) return container
@@ -206,7 +218,7 @@ export class ContainerTracker {
     this.#tell = (containerId) => {
       this.inspect(containerId).then(
         (container) => container && watcher.onChange(container),
-        () => {}, // a lost engine ends the stream of events too
+        () => {}, // ignore the error: if the engine is lost, the stream of events ends too
       )
     }
     try {
@@ -226,8 +238,8 @@ export class ContainerTracker {
   }
 
   /**
-   * Reads events at once, because the engine drops events for slow readers. Keeps them until `begin` is called, and processes them from
-   * then on.
+   * Starts to read events at once, because the engine drops events for slow readers. The events are queued until the returned `begin` is
+   * called, and are handled from then on.
    */
   #read(events: Readable, watcher: ContainerWatcher): { readonly ended: Promise<void>; begin: () => void } {
     let backlog: EngineEvent[] | undefined = []

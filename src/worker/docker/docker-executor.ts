@@ -86,7 +86,7 @@ import {
 } from './task-networks.ts'
 
 export interface DockerExecutorOptions {
-  /** The id of this node. All its containers have the id as a label; containers of other nodes on the same engine are never touched. */
+  /** The id of this node, which labels all of its containers. Containers of other nodes on the same engine are never touched. */
   readonly nodeId: string
   /** `unix:///var/run/docker.sock`, a path, or `tcp://host:port` */
   readonly engine: string
@@ -100,7 +100,7 @@ export interface DockerExecutorOptions {
   readonly log: Log
   /** Returns the socket for a new container that binds /var/run/docker.sock; undefined: the engine's own socket. */
   readonly dockerSocket?: () => Promise<SocketSource | undefined>
-  /** undefined: tasks with a role for the Docker socket are refused */
+  /** Docker sockets for tasks whose service has an RBAC role; undefined: such tasks are refused */
   readonly roleSockets?: Pick<RoleSockets, 'source' | 'remove' | 'sweep'>
   /** the data plane of this node; undefined: tasks on cluster networks are refused */
   readonly dataPlane?: Pick<DataPlane, 'facts'>
@@ -112,7 +112,7 @@ export interface DockerExecutorOptions {
   readonly memory?: Pick<MemoryWatch, 'killIn'>
   /** ids of tasks that are known to have exited on their own while swarmd was stopped */
   readonly endedTasks?: () => Promise<readonly string[]>
-  /** Resolves when the container's log no longer needs the container, or after a short timeout. */
+  /** Called before a container is removed. Resolves when the container's log is safe from the removal, or after a short timeout. */
   readonly beforeRemoval?: (container: ObservedContainer, signal: AbortSignal) => Promise<void>
   /** maximum number of parallel requests that create or start containers (default 16, see bench/worker.ts) */
   readonly concurrency?: number
@@ -142,7 +142,7 @@ export class DockerExecutor implements Executor {
    */
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
-  /** tasks with no networks besides overlays, and so at most one gateway; they can skip `#joinOthers` after their start */
+  /** Ids of tasks that are only on overlay networks, and so have at most one gateway. They skip `#joinOthers` after their start. */
   readonly #withOneGateway = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined
@@ -256,7 +256,10 @@ export class DockerExecutor implements Executor {
     return this.#info
   }
 
-  /** The engine's options for json-file. undefined if its default driver is another one: json-file does not inherit its options. */
+  /**
+   * The log options that the engine is configured with for the json-file driver. undefined if the engine's default log driver is another
+   * one, because json-file does not inherit that driver's options.
+   */
   async #jsonFileOptions(info: EngineInfo, image: string): Promise<LogDriverOptions | undefined> {
     if (info.LoggingDriver !== 'json-file') return undefined
     const isOthers = this.#logOptions !== undefined
@@ -402,7 +405,7 @@ export class DockerExecutor implements Executor {
           .then(() => (this.#withOneGateway.has(taskId) ? undefined : this.#joinOthers(taskId, containerId))),
       ])
       if (!now) throw taskFailed('starting container failed: the container is gone')
-      this.#processes.runs(now) // only a container that still runs can show that the engine's processes are visible
+      this.#processes.runs(now) // lets `#processes` learn now, while the container runs, whether /proc shows it
       return now
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
@@ -416,14 +419,17 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  /** Completes the hosts file and the reply routes, which need the addresses that the engine chose on networks other than overlays. */
+  /**
+   * Adds the started container's own addresses to its hosts file, and routes its replies on published ports (ingress-replies.ts). Both need
+   * the addresses that the engine has chosen at the start on networks other than overlays.
+   */
   async #joinOthers(taskId: string, containerId: string): Promise<void> {
     try {
       const { NetworkSettings } = await this.#inspect(containerId)
       await this.#networkFiles.addOwnAddresses(taskId, NetworkSettings.Networks ?? {})
       await routeIngressReplies(NetworkSettings)
     } catch (error) {
-      // A short program may have ended meanwhile, and its namespace with it.
+      // The error is ignored if a short program has ended meanwhile, because its network namespace is then gone.
       if ((await this.#tracker.inspect(containerId))?.state === 'running') throw error
     }
   }
@@ -536,7 +542,10 @@ export class DockerExecutor implements Executor {
     listener()
   }
 
-  /** Returns the plain containers, running or not, by the ids of their attachments. @param networks the attachments' networks */
+  /**
+   * Returns the plain containers, running or not, by the ids of their attachments.
+   * @param networks the attachments' networks
+   */
   async attachmentsInUse(
     attachments: readonly Task[],
     networks: ReadonlyMap<string, Network>,
@@ -545,7 +554,11 @@ export class DockerExecutor implements Executor {
     return attachmentsInUse(this.#engine, ids, attachments, this.#options.clock.wallMs())
   }
 
-  /** Removes the egress network if it still uses a previous node subnet and no container runs on it. @returns whether it did */
+  /**
+   * Removes the egress network (this node's network for outgoing traffic) if it still uses the node's previous subnet and
+   * no container runs on it.
+   * @returns whether the network was removed
+   */
   async removeFormerEgress(): Promise<boolean> {
     const facts = await this.#options.dataPlane?.facts()
     return facts?.isEgressFormer === true && this.#networks.removeIdle(EGRESS_NETWORK_ID)
@@ -646,7 +659,7 @@ function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }:
   return { serviceId, image: spec.ContainerSpec?.Image ?? '', registryAuth, policy: pullPolicy(serviceLabels) }
 }
 
-/** Replaces the image in the task's spec, from which the containers of `pre_start` steps are made too. */
+/** Replaces the image in the task's spec. The containers of `pre_start` steps are made from that spec, so they get the image too. */
 function withImage(resolved: ResolvedTask, Image: string): ResolvedTask {
   const { spec } = resolved.task
   return { ...resolved, task: { ...resolved.task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Image } } } }

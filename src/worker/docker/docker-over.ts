@@ -1,5 +1,5 @@
-// Runs dockerode's typed methods over our own transport. Its default, docker-modem, copies the body of a `create` into the URL, crashes the
-// process if a redirected request fails, hangs if a response breaks off, and prefers DOCKER_HOST to a given socket.
+// Runs dockerode's typed methods over our own transport. dockerode's default transport, docker-modem, copies the body of a `create` into
+// the URL, crashes the process if a redirected request fails, hangs if a response breaks off, and prefers DOCKER_HOST to a given socket.
 
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { stringify } from 'node:querystring'
@@ -9,7 +9,7 @@ import { readAnswer } from '../../lib/net/http-exchange.ts'
 
 export interface EngineRequest {
   readonly method: string
-  /** with the query, without the API version */
+  /** the URL's path and query, without the API version prefix */
   readonly path: string
   readonly headers: OutgoingHttpHeaders
   readonly body: string | undefined
@@ -31,12 +31,13 @@ interface Dial {
   readonly isStream?: boolean
 }
 
-/** 304: the container has already started, or stopped. */
+/** Includes 304, with which the engine answers a start or stop if the container is already in that state. */
 const OK_STATUSES: readonly number[] = [200, 201, 204, 304]
 
 /**
- * The methods throw ENGINE_ERROR if the engine refuses, and otherwise the errors of the transport. `logs` always returns a stream. The
- * caller must escape names and ids, which go into the path unchanged. `abortSignal` is ignored: aborting is the transport's job.
+ * Returns a dockerode client whose methods throw ENGINE_ERROR if the engine refuses, and otherwise the errors of the transport. `logs`
+ * always returns a stream. The caller must escape names and ids, which go into the path unchanged. `abortSignal` is ignored: aborting is
+ * the transport's job.
  */
 export function dockerOver(transport: EngineTransport): Docker {
   const dial = (call: Dial, done: (error: unknown, result?: unknown) => void): void => {
@@ -51,12 +52,12 @@ export function isEngineError(error: unknown, status?: number): boolean {
   return status === undefined || error.details.status === status
 }
 
-/** For `catch`: undefined if the engine lacks the object. */
+/** A handler for `catch`: turns the engine's 404 (no such object) into undefined, and throws any other error again. */
 export function unlessGone(error: unknown): undefined {
   if (!isEngineError(error, 404)) throw error
 }
 
-/** For `catch`: undefined if the engine has answered with any error. */
+/** A handler for `catch`: turns any error response of the engine into undefined, and throws any other error again. */
 export function unlessRefused(error: unknown): undefined {
   if (!isEngineError(error)) throw error
 }
@@ -75,7 +76,10 @@ async function exchange({ send, broken, maxBytes }: EngineTransport, call: Dial)
   throw new CodedError('ENGINE_ERROR', typeof message === 'string' ? message : body.trim(), { details: { status } })
 }
 
-/** dockerode mixes query and body in one object. In Docker's API, only the fields of a body begin with a capital. */
+/**
+ * Builds the HTTP request. dockerode mixes query parameters and body fields in one object. They are told apart by their first letter: in
+ * Docker's API, only the names of body fields begin with a capital.
+ */
 function requestOf({ method, path, options = {}, authconfig }: Dial): EngineRequest {
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
   const fields = given.filter(([name]) => /^[A-Z]/.test(name))

@@ -47,19 +47,20 @@ export class EngineClient {
   }
 
   /**
-   * Its methods throw the CodedErrors ENGINE_ERROR, ENGINE_UNAVAILABLE (retryable), ENGINE_TOO_OLD and STEP_ABORTED.
-   * @param signal ends its requests and streams
+   * Returns a dockerode client. Its methods throw the CodedErrors ENGINE_ERROR, ENGINE_UNAVAILABLE (retryable),
+   * ENGINE_TOO_OLD and STEP_ABORTED.
+   * @param signal aborts the client's requests and streams
    */
   docker(signal?: AbortSignal): Docker {
     return over((asked) => this.send(asked, signal), signal)
   }
 
-  /** Destroy the stream to end the request. Throws like `docker`. */
+  /** Opens the engine's stream of events. Destroy the stream to end the request. Throws the same errors as the client from `docker`. */
   async events(filters: EventFilters, signal: AbortSignal): Promise<Readable> {
     return (await this.docker(signal).getEvents({ filters })) as Readable
   }
 
-  /** Destroy the stream to end the request. Throws like `docker`. */
+  /** Opens a container's log. Destroy the stream to end the request. Throws the same errors as the client from `docker`. */
   async logs(containerId: string, options: Docker.ContainerLogsOptions, signal?: AbortSignal): Promise<Readable> {
     // dockerode's types declare a stream only for `follow: true`, but our transport always returns one.
     const logs = this.docker(signal)

@@ -12,7 +12,10 @@ export const ENDED_BY_ENGINE = 'the Docker Engine stopped the container when it 
 const OUTSIDE_CODES: readonly number[] = [137, 143, 255]
 
 interface EngineRun {
-  /** Creation time of the default bridge, which the engine recreates at each start; empty without one. The API has no start time. */
+  /**
+   * When the engine started. The API does not tell that, so this is the creation time of the default bridge network, which the engine
+   * recreates at each start. Empty if the engine has no default bridge.
+   */
   readonly startedAt: string
   readonly hasLiveRestore: boolean
   /** wall time at which this engine process was seen to accept connections */
@@ -25,7 +28,7 @@ export class EngineExits {
   readonly #endedTasks: () => Promise<readonly string[]>
   /** the engine process whose containers were listed last; undefined before the first list */
   #listed: EngineRun | undefined
-  /** set while the containers are being listed */
+  /** the engine process whose containers are being listed right now; undefined at other times */
   #listing: EngineRun | undefined
 
   /** @param endedTasks ids of tasks that are known to have exited on their own while swarmd was stopped */
@@ -57,21 +60,25 @@ export class EngineExits {
     await this.#askStart()
   }
 
-  /** Call this when an exit is first seen. @throws {CodedError} ENGINE_UNAVAILABLE during a shutdown: retry after the restart */
+  /**
+   * Whether a shutdown of the engine or machine has ended the container. Call this when the container's exit is first seen.
+   * @throws {CodedError} ENGINE_UNAVAILABLE while the engine shuts down; call again after it has restarted
+   */
   async wasEnded({ taskId, exitCode }: ObservedContainer, finishedAt: string): Promise<boolean> {
     const [before, listing] = [this.#listed, this.#listing]
     const run = before ?? listing
     if (!run) return false
-    // With live-restore, the bridge is recreated only if no container survived. Other exit codes mean that the program ended itself.
+    // An engine with live-restore recreates its bridge only if no container has survived the restart. With such an engine, an exit code
+    // that is not in OUTSIDE_CODES means that the program has ended by itself.
     if (run.hasLiveRestore && !(listing?.startedAt && OUTSIDE_CODES.includes(exitCode))) return false
     const finishedMs = parseTime(finishedAt)
     const startedAt = listing && finishedMs < listing.seenMs ? listing.startedAt : await this.#askStart()
-    // Without a bridge, a lost connection is the only sign of a restart.
+    // If the engine has no default bridge, the only sign of a restart is that the connection to it was lost.
     if (before) return startedAt !== before.startedAt || (startedAt === '' && listing !== undefined)
     return parseTime(startedAt) > finishedMs && !(await this.#endedTasks()).includes(taskId)
   }
 
-  /** Uses a new connection, because an engine that shuts down still answers on old ones. */
+  /** Asks for the engine's `startedAt`. Uses a new connection, because an engine that is shutting down still answers on old ones. */
   async #askStart(signal?: AbortSignal): Promise<string> {
     const engine = new EngineClient(this.#address)
     try {

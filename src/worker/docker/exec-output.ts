@@ -1,5 +1,6 @@
-// Starts an exec and reads its output. If the engine cannot write the output, it sets the exit code to 126, whatever the command does. So a
-// relay process holds the connection. It outlives swarmd, and discards the output once swarmd is gone.
+// Starts an exec and reads its output. If the engine cannot write the output to its client, it sets the exit code to 126,
+// whatever the command does. So a separate relay process holds the connection to the engine. The relay outlives swarmd, and
+// discards the output once swarmd is gone.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,7 +8,10 @@ import type { Readable } from 'node:stream'
 import { CodedError } from '../../lib/errors.ts'
 import type { EngineClient } from './engine-client.ts'
 
-/** The first `cat` ends when nobody reads its output. Both end when the engine closes the connection. */
+/**
+ * The relay's shell script. The first `cat` passes the output on, and ends when swarmd no longer reads it. The second then discards the
+ * rest. Either one ends when the engine closes the connection.
+ */
 const RELAY = 'cat; exec cat >/dev/null'
 const BODY = '{"Tty":false}'
 const END_OF_HEAD = '\r\n\r\n'

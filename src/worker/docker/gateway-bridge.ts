@@ -9,7 +9,7 @@ import type { EngineClient } from './engine-client.ts'
 
 type BridgeSettings = Pick<Docker.NetworkCreateOptions, 'IPAM' | 'EnableIPv6' | 'Options'>
 
-/** As in libnetwork's `createGWNetwork`. */
+/** The settings with which Docker Swarm creates this network (`createGWNetwork` in libnetwork). */
 const DEFAULT_SETTINGS: BridgeSettings = {
   Options: {
     'com.docker.network.bridge.enable_icc': 'false',
@@ -20,21 +20,26 @@ const DEFAULT_SETTINGS: BridgeSettings = {
 
 export class GatewayBridge {
   readonly #engine: EngineClient
-  /** The last seen settings. A removed network is recreated with them, because the administrator may have chosen the subnet. */
+  /**
+   * The network's settings as last seen. If it is removed, it is recreated with them, because an administrator may have chosen its subnet.
+   */
   #settings = DEFAULT_SETTINGS
 
   constructor(engine: EngineClient) {
     this.#engine = engine
   }
 
-  /** Creates the network if it is missing. As in Docker, it stays when the node leaves. @throws the errors of EngineClient */
+  /**
+   * Creates the network if it is missing. As in Docker, the network stays when the node leaves the cluster.
+   * @throws the errors of EngineClient
+   */
   async ensure(signal: AbortSignal): Promise<void> {
     try {
       const found = await settingsOf(this.#engine, signal)
       if (found) this.#settings = found
       else await create(this.#engine, this.#settings, signal)
     } catch (error) {
-      // 403: another network has taken the subnet.
+      // 403 means that another network has taken the remembered subnet, so the next attempt uses the default settings.
       if (isEngineError(error, 403)) this.#settings = DEFAULT_SETTINGS
       throw error
     }
@@ -48,7 +53,7 @@ async function settingsOf(engine: EngineClient, signal: AbortSignal): Promise<Br
 }
 
 async function create(engine: EngineClient, settings: BridgeSettings, signal: AbortSignal): Promise<void> {
-  // The label protects the network from swarmd's `network prune`. Its value is empty, since there is no cluster network.
+  // The label protects the network from swarmd's `network prune`. Its value is empty, since the bridge belongs to no cluster network.
   const Labels = { [NETWORK_ID_KEY]: '' }
   const body = { ...settings, Name: ENGINE_GATEWAY_BRIDGE, Driver: 'bridge', CheckDuplicate: true, Labels }
   await engine.docker(signal).createNetwork(body)

@@ -76,7 +76,7 @@ async function create({ engine, containerId, signal }: HookRun, hook: CommandHoo
   return (await engine.docker(signal).getContainer(containerId).exec(body)).id
 }
 
-/** undefined if the engine has forgotten the exec */
+/** The exec's current state; undefined if the engine has forgotten the exec. */
 function stateOf({ engine, signal }: HookRun, execId: string): Promise<ExecState | undefined> {
   return engine.docker(signal).getExec(execId).inspect().catch(unlessGone)
 }

@@ -1,4 +1,5 @@
-// Keeps the end of a hook's output, for the task's error. Secrets are masked before truncation, which could leave part of one.
+// Keeps the end of a hook's output, for the task's error message. Secrets are masked before the output is truncated, because a secret that
+// is cut in two would no longer be recognized.
 
 import { StringDecoder } from 'node:string_decoder'
 import { framesOf } from '../../api/logs/log-frames.ts'

@@ -11,7 +11,10 @@ import { expandContainerSpec } from './expand-spec.ts'
 import { secretVariables } from './task-files.ts'
 import type { ContainerNetworks } from './task-networks.ts'
 
-/** A step's container has the node id in this label, not in NODE_ID_LABEL, so that it is not mistaken for the task's container. */
+/**
+ * The container of a `pre_start` step has the node's id in this label instead of NODE_ID_LABEL, so that it is not mistaken
+ * for the task's own container.
+ */
 export const STEP_NODE_LABEL = 'io.swarmctl.pre-start-node'
 
 export interface PlannedStep {
@@ -31,7 +34,11 @@ export interface HookPlan {
   readonly hidden: readonly string[]
 }
 
-/** @param options the options of the task's own container @throws {CodedError} TASK_FAILED if the container of a step is invalid */
+/**
+ * Builds the plan of a task's hooks, with a request body for the container of each `pre_start` step.
+ * @param options the options of the task's own container
+ * @throws {CodedError} TASK_FAILED if the container of a step is invalid
+ */
 export function hookPlan(
   resolved: ResolvedTask,
   options: ContainerBodyOptions,
@@ -80,7 +87,7 @@ export function hookPlan(
   }
 }
 
-/** A step must get the anonymous volumes of the task's container, not new ones. */
+/** Changes a step's HostConfig so that the step shares the anonymous volumes of the task's container, instead of getting new ones. */
 function sharingVolumes(host: ContainerBody, container: string): ContainerBody {
   const mounts = (host.Mounts ?? []) as readonly { readonly Type: string; readonly Source?: string }[]
   return { ...host, Mounts: mounts.filter(({ Type, Source }) => Type !== 'volume' || Source), VolumesFrom: [container] }

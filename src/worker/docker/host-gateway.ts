@@ -19,8 +19,8 @@ export class HostGateway {
   }
 
   /**
-   * The addresses that the engine has used last, or those of its default bridge. Empty: the engine refuses to start
-   * containers with `host-gateway`.
+   * The addresses for `host-gateway`: those that the engine last wrote into a hosts file, or else the gateways of its default bridge. If
+   * the list is empty, the engine refuses to start containers that use `host-gateway`.
    */
   async addresses(): Promise<readonly string[]> {
     if (this.#told) return this.#told
@@ -31,8 +31,8 @@ export class HostGateway {
   }
 
   /**
-   * The addresses that the engine has given a started container; undefined if its files cannot be read.
-   * @param extra the container's own hosts, `name:address`
+   * The addresses that the engine has used for `host-gateway` in a started container; undefined if they cannot be read from its files.
+   * @param extra the container's extra hosts, each as `name:address`
    */
   async given(containerId: string, extra: readonly string[]): Promise<readonly string[] | undefined> {
     const { HostnamePath } = await this.#engine.docker().getContainer(containerId).inspect()

@@ -43,7 +43,8 @@ export class ImageFetcher {
       const stall = resolvable<PullStall>()
       const pull = this.#pull(wanted, over.signal, stall.resolve)
       const first = await Promise.race([pull, stall.promise])
-      // After a stall, look elsewhere. But if the pull has begun and the engine has the tag, that image is outdated, so keep waiting.
+      // If the pull stalls, try the engine's own images and other nodes. The exception is a pull that has begun to download a tag which the
+      // engine already has: the engine's image is then outdated, so keep waiting for the pull.
       if ('hasBegun' in first && !(first.hasBegun && (await this.#puller.has(image, signal)))) {
         const found = await this.#after(UNANSWERED, wanted, askPeers, signal)
         if (found.kind === 'present') return found
@@ -77,7 +78,7 @@ export class ImageFetcher {
     if (own) return own
     const isRegistryDown = end.kind === 'missing' && !end.isRefused
     const problems = end.kind === 'missing' ? [end.problem] : []
-    // Ask other nodes before using an earlier copy of the tag, because the service may run a newer image by now.
+    // Ask other nodes before using a copy that was fetched from a node earlier, because the tag may stand for a newer image by now.
     if (askPeers && (isRegistryDown || comesFromPeers(image, policy))) problems.push(await askPeers(isRegistryDown))
     const found = await this.#find(isRegistryDown ? [image, copyName(serviceId, image)] : [image], signal)
     const problem = problems.filter((text) => text !== '').join('; ')

@@ -39,8 +39,9 @@ export class ImagePuller {
   /**
    * Resolves when the image is as new as in the registry, or when no pull is needed. The policy `missing` pulls only images that the engine
    * does not have; `never` pulls none.
-   * @param onStall called when the pull has made no progress for a while; it goes on until its timeout
-   * @throws {CodedError} IMAGE_PULL_FAILED (with `details.isRefused`; the engine may still have the image), STEP_ABORTED, ENGINE_UNAVAILABLE
+   * @param onStall called when the pull has made no progress for a while; the pull continues until its timeout
+   * @throws {CodedError} IMAGE_PULL_FAILED (with `details.isRefused`; the engine may still have the image), STEP_ABORTED,
+   *   ENGINE_UNAVAILABLE
    */
   async pull(
     image: string,

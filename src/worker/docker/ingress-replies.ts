@@ -32,14 +32,16 @@ export function replyCommands({ Networks }: RoutedNetworks): readonly (readonly 
   const { IPAddress = '', IPPrefixLen = 0, GlobalIPv6Address = '' } = ingress ?? {}
   const own = parseAddress(IPAddress)
   if (!own) return []
-  // The gateway has the first address of the node's block, and an IPv6 address ends with the IPv4 address.
+  // The gateway has the first address of this node's block of the ingress subnet. A container's IPv6 address ends with its IPv4 address, so
+  // the distance to the gateway is the same in both families.
   const distance = (own.value % 2n ** BigInt(32 - IPPrefixLen)) - 1n
   const ownV6 = parseAddress(GlobalIPv6Address)
   const gateway = formatAddress({ family: 4, value: own.value - distance })
   const commands = bySource('-4', IPAddress, gateway)
   if (!ownV6) return commands
   const gatewayV6 = formatAddress({ family: 6, value: ownV6.value - distance })
-  // A route in the main table is updated when the IPv6 prefix changes. Use it unless another network has an IPv6 gateway.
+  // Prefer a default route in the main table, because it is updated when the IPv6 prefix changes. A source-based rule is needed only if
+  // another network has an IPv6 gateway.
   if (endpoints.some(({ IPv6Gateway }) => IPv6Gateway))
     return [...commands, ...bySource('-6', GlobalIPv6Address, gatewayV6)]
   return [...commands, ['-6', 'route', 'replace', 'default', 'via', gatewayV6]]

@@ -16,13 +16,16 @@ type Table = (typeof TABLES)[number]
 const TABLES = ['tcp', 'tcp6'] as const
 const LISTEN = '0A'
 const PAGE_BYTES = 4096
-/** 127.0.0.0/8, also mapped into IPv6, and ::1. The table shows each 32 bits in the byte order of a little-endian machine. */
+/**
+ * Matches the loopback addresses in the kernel's socket table: 127.0.0.0/8 (also mapped into IPv6) and ::1. The table shows each group of
+ * 32 bits in little-endian byte order.
+ */
 const LOOPBACK = /^(?:(?:0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/
-/** A server opens its listeners early, so the first processes and descriptors are enough. */
+/** Limits of the search for a container's sockets. A server opens its listeners early, so the first processes and descriptors suffice. */
 const MAX_PROCESSES = 64
 const MAX_DESCRIPTORS = 256
 
-/** In ascending order; undefined if the container has ended or cannot be seen from here. */
+/** The container's listening ports, in ascending order; undefined if the container has ended or its process is not visible in `proc`. */
 export async function listeningPorts(
   { pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>,
   proc = '/proc',
@@ -49,8 +52,9 @@ export function socketCount({ pid }: Pick<ObservedContainer, 'pid'>, proc = '/pr
 }
 
 /**
- * Reads the number of sockets; NaN if the file has none. This avoids reading an empty table, for which the kernel takes milliseconds to
- * search all connections of the machine. It is synchronous, because the thread pool would cost more than the read.
+ * Reads the number of TCP sockets from the kernel's counters; NaN if the counter is missing. With this number, the caller can skip an empty
+ * socket table, which takes milliseconds to read because the kernel searches all connections of the machine. The read is synchronous,
+ * because the thread pool would cost more than the read itself.
  */
 function socketsIn(proc: string, pid: number, table: Table): number {
   const counts = `${proc}/${pid}/net/${table === 'tcp' ? 'sockstat' : 'sockstat6'}`

@@ -39,23 +39,23 @@ const ENDED: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])
 /** Engines before this API version give every network an IPv4 subnet. */
 const WITHOUT_IPV4_API = '1.48'
 
-/**
- * How long an unused part stays. If a new cluster network gets the same name within this time, its part replaces the
- * old one at once.
- */
+/** How long an unused engine network stays. It is replaced earlier if a new cluster network with the same name needs an engine network. */
 const KEEP_MS = 15_000
 
 export class LocalNetworks {
   readonly #engine: EngineClient
   readonly #clock: Clock
   readonly #log: Log
-  /** by id of the cluster network: its part, which has the right settings, and the part's name on the engine */
+  /** By id of the cluster network: the settings and name of its engine network, if that is known to exist with these settings. */
   readonly #ready = new Map<string, { readonly network: LocalNetwork; readonly partName: string }>()
   /** by id of the cluster network: the tasks and plain containers that hold it */
   readonly #holders = new Map<string, Set<string>>()
-  /** by name of the cluster network, or `configuration NAME`: the last operation on it; the next one waits for it */
+  /**
+   * The last queued operation on each network, for which the next operation waits. The key is the name of the cluster network, or
+   * `configuration NAME` for a config-only network.
+   */
   readonly #work = new Map<string, Promise<unknown>>()
-  /** by the engine's id of a part: since when it has had no containers and no holders */
+  /** by id of an engine network: since when it has had no containers and no holders */
   #unusedSinceMs = new Map<string, number>()
 
   constructor(engine: EngineClient, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
@@ -136,13 +136,19 @@ export class LocalNetworks {
     }
   }
 
-  /** Removes the part of a network at once, unless it is held or a running container uses it. @returns whether it did */
+  /**
+   * Removes the engine network of a cluster network at once, unless it is held or a running container uses it.
+   * @returns whether it was removed
+   */
   async removeIdle(id: string): Promise<boolean> {
     const [part] = await this.#ours(id)
     return part !== undefined && this.#after(clusterNameOf(part.Name, id), () => this.#removeUnheld(part))
   }
 
-  /** Call this when the node has left its cluster: disconnects plain containers, as Docker does, and removes all parts. Never throws. */
+  /**
+   * Call this when the node has left its cluster. Disconnects plain containers (`docker run --network`), as Docker does, and removes the
+   * engine networks of all cluster networks. Never throws.
+   */
   async removeAll(): Promise<void> {
     const failed = (error: unknown): undefined =>
       void this.#log.warn(
@@ -161,7 +167,10 @@ export class LocalNetworks {
     await restoreOwnName(container, endpoints.flatMap((one) => [one.IPAddress, one.GlobalIPv6Address]).filter(Boolean))
   }
 
-  /** @param left the ids of the disconnected containers are added to this set */
+  /**
+   * Disconnects all containers from an engine network, and removes the network.
+   * @param left the ids of the disconnected containers are added to this set
+   */
   async #vacate(id: string, left: Set<string>): Promise<void> {
     const network = this.#engine.docker().getNetwork(id)
     const { Containers } = await network.inspect()
@@ -172,7 +181,7 @@ export class LocalNetworks {
     await this.#remove(id)
   }
 
-  /** Ids of the cluster networks that have a part on this engine, by the name of the part. */
+  /** Ids of the cluster networks that exist on this engine, by their name on the engine. */
   async names(): Promise<ReadonlyMap<string, string>> {
     return new Map((await this.#ours()).map((network) => [network.Name, clusterIdOf(network)]))
   }
@@ -180,7 +189,7 @@ export class LocalNetworks {
   async #ours(id?: string): Promise<readonly Docker.NetworkInspectInfo[]> {
     const label = [id === undefined ? NETWORK_ID_KEY : `${NETWORK_ID_KEY}=${id}`]
     const all = await this.#engine.docker().listNetworks({ filters: { label } })
-    // docker_gwbridge has the label without an id
+    // Leave out docker_gwbridge, which has the same label with an empty value.
     return all.filter((network) => clusterIdOf(network) !== '')
   }
 
@@ -208,8 +217,8 @@ export class LocalNetworks {
   }
 
   /**
-   * Returns the name of a part that an earlier process has created; undefined if there is none. Removes parts with
-   * wrong settings.
+   * Looks for an existing engine network of this cluster network, and returns its name; undefined if there is none. An engine network with
+   * wrong settings is removed.
    */
   async #there(network: LocalNetwork): Promise<string | undefined> {
     for (const found of await this.#ours(network.id)) {
@@ -222,8 +231,8 @@ export class LocalNetworks {
   async #make(network: LocalNetwork): Promise<string> {
     const { id, name } = network
     const [holder] = (await this.#ours()).filter(({ Name }) => Name === name)
-    // The name may still belong to the part of a removed cluster network, if a task still used that part or this node was down. The new
-    // part replaces it, unless containers of the removed network are still stopping.
+    // The name may still be taken by the engine network of a removed cluster network, if a task still used it or this node was down. Remove
+    // that old network, unless containers on it are still stopping; the new network then gets another name.
     if (holder) await this.#removeUnused(holder.Id)
     if (await this.#create(network, name)) return name
     const beside = partNameBeside(name, id)
@@ -237,7 +246,7 @@ export class LocalNetworks {
     })
   }
 
-  /** False if the engine already has a network with this name. */
+  /** Creates the engine network under this name. Returns false if the name is already taken. */
   async #create(network: LocalNetwork, name: string): Promise<boolean> {
     if (isWithoutIpv4(network)) await this.#checkVersion(network)
     try {
@@ -268,7 +277,7 @@ export class LocalNetworks {
     return this.#removeUnused(network.Id)
   }
 
-  /** False if a running container still uses the network. */
+  /** Removes an engine network. Returns false if a running container still uses it. */
   async #removeUnused(id: string): Promise<boolean> {
     try {
       await this.#remove(id)
@@ -284,7 +293,10 @@ export class LocalNetworks {
   }
 }
 
-/** Includes the container's first network even after it has left it: without that network, Engine 28 cannot connect the container. */
+/**
+ * The names of the networks that must stay for this container. They include the network that it was created on, even if it has left that
+ * network: otherwise Engine 28 cannot connect the container to any network.
+ */
 function neededNetworks({ NetworkSettings, HostConfig }: ListedContainer): readonly string[] {
   const names = Object.keys(NetworkSettings?.Networks ?? {})
   return names.length > 0 ? [...names, HostConfig?.NetworkMode ?? ''] : []

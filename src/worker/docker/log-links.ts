@@ -1,5 +1,6 @@
 // Preserves a container's log in case somebody else removes the container: `docker rm -f` leaves no time to read it, and swarmd may be
-// stopped. A hard link to the json-file log costs nothing while the task runs. The engine's data must be on the same file system.
+// stopped. The log is preserved by a hard link to its json-file, which costs nothing while the task runs. This works only if the links and
+// the engine's data are on the same file system.
 
 import { createReadStream } from 'node:fs'
 import { link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
@@ -58,7 +59,8 @@ export class LogLinks implements LogSafeguards {
       const known = notes.get(taskId)
       if (known && (await stat(path)).ino === (await stat(known.path)).ino) return
       const note = known ?? noteOf(await this.#inspect(container, signal), origin)
-      // No rename here: Engine 20.10 would mistake it for a log rotation, and `docker logs -f` would wait forever for a new file.
+      // Replace the link by removing and recreating it, not by a rename. Engine 20.10 would mistake a rename for a log rotation, and
+      // `docker logs -f` would wait forever for a new file.
       await rm(path, { force: true })
       await link(note.path, path)
       notes.set(taskId, note)
@@ -143,7 +145,7 @@ function noteOf({ LogPath: path, HostConfig: { LogConfig } }: Docker.ContainerIn
   return { format: 1, origin, path, fullBytes }
 }
 
-/** undefined for a line that is cut off */
+/** Turns a line of a json-file log into a log frame; undefined if the line is cut off. */
 function frameOf(text: string): Buffer | undefined {
   const line = parsed<JsonLine>(text)
   if (typeof line?.time !== 'string') return undefined

@@ -3,7 +3,7 @@
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 
-/** The engine's own default for its driver `local`. */
+/** The same limits as the engine's log driver `local` has by default. */
 export const ROTATION: Readonly<Record<string, string>> = { 'max-size': '20m', 'max-file': '5' }
 
 export type LogDriverOptions = Readonly<Record<string, string>>

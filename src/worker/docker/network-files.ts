@@ -32,8 +32,8 @@ export class NetworkFiles {
   }
 
   /**
-   * Writes the file, unless the task mounts its own. If the container's host name is not known yet, call `name` later to add it. As in
-   * Docker, the container's root may change the file unless the root file system is read-only.
+   * Writes the hosts file, unless the task mounts its own. If the container's host name is not known yet, call the method `name` later to
+   * add it. As in Docker, root in the container may change the file, unless the container's root file system is read-only.
    */
   async write(
     taskId: string,
@@ -71,7 +71,11 @@ export class NetworkFiles {
     if (gateway && !isDeepStrictEqual(gateway, hosts.gateway)) await hosts.write(gateway)
   }
 
-  /** Call this after `started`. Appends, because the container may have changed the file. @param endpoints by network name */
+  /**
+   * Adds the addresses that the engine chose at the container's start to the hosts file. Call this after `started`. The lines are appended,
+   * because the container may have changed the file.
+   * @param endpoints the container's endpoints, by network name
+   */
   async addOwnAddresses(taskId: string, endpoints: Readonly<Record<string, RoutedEndpoint>>): Promise<void> {
     const late = this.#late.get(taskId)
     if (!late) return

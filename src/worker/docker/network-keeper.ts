@@ -105,7 +105,11 @@ export class NetworkKeeper {
     }
   }
 
-  /** @param only the id of a container; undefined: all @returns whether nothing is left to do */
+  /**
+   * Recreates missing networks, and connects stopped containers to them again.
+   * @param only the id of the one container to check; undefined: all containers are checked
+   * @returns whether nothing is left to do
+   */
   #look(only: string | undefined, signal: AbortSignal): Promise<boolean> {
     return this.#mutex.run(async () => {
       const problems = new Set<string>()
@@ -149,7 +153,10 @@ export class NetworkKeeper {
     return isDone
   }
 
-  /** Returns false while the container waits for its restart: the engine then counts it as running, and cannot connect it. */
+  /**
+   * Recreates the networks that a container has lost, and connects it to them again. Returns false while the container waits for its
+   * restart: the engine then counts it as running, and cannot connect it.
+   */
   async #restore(
     id: string,
     attachments: readonly Task[],
@@ -183,7 +190,10 @@ export class NetworkKeeper {
     return true
   }
 
-  /** `connect` replaces the container's settings for the lost network in one step, so the container always keeps its address. */
+  /**
+   * Connects the container to the recreated network. The engine's `connect` replaces the container's settings for the lost network in one
+   * step, so the container never loses its address.
+   */
   async #reconnect(container: InspectedContainer, lostName: string, partName: string): Promise<void> {
     const { Id: Container, NetworkSettings, HostConfig, Config } = container
     const { NetworkID, IPAMConfig, Links, Aliases, DriverOpts, GwPriority } =

@@ -15,7 +15,10 @@ export interface NodeLocalSettings {
   readonly configFrom: string
 }
 
-/** The wanted engine network; undefined for an overlay. As in Docker, the cluster network's subnets and options are left out. */
+/**
+ * The engine network to create for a node-local cluster network; undefined for an overlay network. As in Docker, the subnets and options of
+ * the cluster network are not applied.
+ */
 export function nodeLocalPart(network: Network | undefined) {
   if (!network || !isNodeLocal(network)) return undefined
   const { Name: name = '', DriverConfiguration, Internal, EnableIPv6, ConfigFrom } = network.spec
@@ -28,15 +31,16 @@ export function nodeLocalPart(network: Network | undefined) {
   return { id: network.id, name, driver: undefined, subnets: [], options: {}, nodeLocal }
 }
 
-/** The fields of GET /networks/{id} that a network takes from its configuration network. */
+/** The fields of GET /networks/{id} that a network inherits from its config-only network (`--config-from`). */
 type Configuration = Pick<Docker.NetworkCreateOptions, 'IPAM' | 'Options' | 'EnableIPv6'> & {
   readonly EnableIPv4?: boolean | undefined
 }
 
 /**
- * Fields for POST /networks/create. The configuration is copied, because the engine accepts no labels together with `ConfigFrom`, and we
- * recognise our networks by a label. Calls for the same configuration network must not overlap.
- * @throws {CodedError} TASK_FAILED if this node lacks the configuration network; the errors of EngineClient
+ * Fields for POST /networks/create. The settings of the config-only network are copied instead of named in `ConfigFrom`:
+ * the engine accepts no labels together with `ConfigFrom`, and swarmd recognises its networks by a label. Calls for the
+ * same config-only network must not overlap.
+ * @throws {CodedError} TASK_FAILED if this node lacks the config-only network; the errors of EngineClient
  */
 export async function nodeLocalFields(
   engine: EngineClient,
@@ -49,7 +53,10 @@ export async function nodeLocalFields(
   return { ...own, ...configuration, IPAM }
 }
 
-/** Engine 29 shows only allocated subnets, so it shows none for a configuration network. A temporary network reveals them. */
+/**
+ * Reads the subnets of a config-only network by creating a temporary network from it. Engine 29 shows only allocated subnets, and so shows
+ * none for the config-only network itself.
+ */
 async function appliedIpam(engine: EngineClient, configFrom: string, own: object): Promise<Configuration['IPAM']> {
   const Name = `swarmd-reads-${configFrom}`
   const network = engine.docker().getNetwork(encodeURIComponent(Name))

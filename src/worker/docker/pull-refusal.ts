@@ -10,7 +10,10 @@ const UNKNOWN_IMAGE =
   /not found|(?:manifest|name) unknown|no match(?:ing manifest| for platform)|invalid reference|\b(?:HTTP|status(?: code)?:?) 40[04]\b/i
 const REFUSING_STATUS: ReadonlySet<unknown> = new Set([400, 401, 403, 404])
 
-/** @param status of the engine's answer; undefined for an error in the middle of the pull */
+/**
+ * Whether the registry has refused the pull, because of the login or because it does not know the image.
+ * @param status the HTTP status of the engine's answer; undefined for an error in the middle of the pull
+ */
 export function isPullRefusal(image: string, message: string, status: unknown): boolean {
   const words = withoutName(image, message)
   return REFUSING_STATUS.has(status) || REFUSED_LOGIN.test(words) || UNKNOWN_IMAGE.test(words)

@@ -9,7 +9,7 @@ export interface PullStall {
 
 /** Without progress for this long, a pull counts as stalled. It is not aborted, because a caching registry can be that slow. */
 export const STALL_MS = 20_000
-/** Without progress for this long, a pull fails: before the registry's first answer, and after it. */
+/** A pull fails after this long without progress: `unanswered` applies before the registry's first answer, `begun` after it. */
 export const PULL_TIMEOUT_MS = { unanswered: 120_000, begun: 600_000 } as const
 
 export class PullWatch {

@@ -1,4 +1,5 @@
-// Checks a task's existing volumes: the engine mounts a volume with the options from its creation, whatever the mount says.
+// Refuses a task that would mount an existing volume with a driver or options that its user may not use. Checking the spec is not enough:
+// the engine mounts a volume with the options that it was created with, whatever the mount says.
 
 import { storageOf } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
@@ -9,7 +10,7 @@ import type { EngineClient } from './engine-client.ts'
 
 /**
  * @param expanded the task's spec with its templates expanded
- * @throws {CodedError} TASK_FAILED if a volume that a user with the role deployer has named exists with a driver or options
+ * @throws {CodedError} TASK_FAILED if a user with the role `deployer` has named a volume that already exists with a driver or options
  */
 export async function requirePlainVolumes(engine: EngineClient, task: Task, expanded: ContainerSpec): Promise<void> {
   for (const [at, { Source = '', VolumeOptions }] of (task.spec.ContainerSpec?.Mounts ?? []).entries()) {

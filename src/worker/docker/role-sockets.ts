@@ -16,7 +16,7 @@ import { TaskSocket } from './task-socket.ts'
 
 const run = promisify(execFile)
 
-/** Names the socket's service, so that a restarted swarmd can serve the socket before any manager has answered. */
+/** This file says which service a socket belongs to, so that a restarted swarmd can serve the socket before any manager has answered. */
 const SERVICE_FILE = 'service.json'
 
 type Service = Pick<Task, 'serviceId' | 'serviceName'>
@@ -46,7 +46,11 @@ export class RoleSockets {
     this.#root = join(options.execRoot, 'role-sockets')
   }
 
-  /** @param spec with expanded templates @throws {CodedError} TASK_FAILED if another mount would expose a socket that bypasses the role */
+  /**
+   * Creates the task's socket, and returns the source for its bind mount.
+   * @param spec the container's spec with expanded templates
+   * @throws {CodedError} TASK_FAILED if another mount would expose a socket that bypasses the role
+   */
   async source({ id, serviceId, serviceName }: Task, spec: ContainerSpec): Promise<SocketSource> {
     await this.#refuseBypass(spec)
     // The socket is open to every user in the container, so this directory must keep the node's other users out.
@@ -81,7 +85,7 @@ export class RoleSockets {
     this.#served.get(taskId)?.stop?.()
     this.#served.delete(taskId)
     const directory = join(this.#root, taskId)
-    // The directory is no mount point if the shared mount has failed.
+    // `umount` may fail: the directory is not a mount point if creating the shared mount has failed.
     await run('umount', ['--lazy', directory]).catch(() => {})
     await rm(directory, { recursive: true, force: true }).catch((error: unknown) =>
       this.#options.log.warn({ taskId, reason: errorMessage(error) }, 'could not remove the Docker socket of a task'),
@@ -107,7 +111,10 @@ export class RoleSockets {
     return served.socket
   }
 
-  /** The managers have checked the usual paths, but only the node knows its symbolic links and the paths of its sockets. */
+  /**
+   * Refuses mounts through which the container could reach a socket with more rights than its role. The managers have checked the usual
+   * paths, but only the node knows its symbolic links and the paths of its sockets.
+   */
   async #refuseBypass({ Mounts = [] }: ContainerSpec): Promise<void> {
     const resolved = (path: string): Promise<string> => realpath(path).catch(() => path)
     const guarded = await Promise.all([this.#options.execRoot, ...this.#options.adminSockets].map(resolved))

@@ -38,7 +38,7 @@ async function start({ engine, containerId }: HookRun, { name, body, laterEndpoi
   await docker.getContainer(name).start()
 }
 
-/** Never throws: some log drivers cannot be read. */
+/** Reads the end of the step's log into `output`. Errors are ignored, because some log drivers cannot be read. */
 export async function readStepOutput({ engine, output }: HookRun, { name }: PlannedStep): Promise<void> {
   await engine
     .logs(name, { stdout: true, stderr: true, tail: LOG_LINES })
@@ -46,7 +46,7 @@ export async function readStepOutput({ engine, output }: HookRun, { name }: Plan
     .catch(() => {})
 }
 
-/** Kills the step if it runs. Volumes that the task's container also uses are kept. */
+/** Removes the step's container, and kills it if it still runs. Volumes that the task's container also uses are kept. */
 export async function removeStep(engine: EngineClient, nameOrId: string): Promise<void> {
   await engine.docker().getContainer(nameOrId).remove({ v: true, force: true }).catch(unlessGone)
 }
@@ -58,7 +58,7 @@ export async function listSteps(
 ): Promise<readonly StepContainer[]> {
   const filters = { label: [`${STEP_NODE_LABEL}=${nodeId}`] }
   const listed = await engine.docker(signal).listContainers({ all: true, filters })
-  // An image can set the step label on any container, but it cannot clear NODE_ID_LABEL on a task's container.
+  // Also require an empty NODE_ID_LABEL. An image can put the step label on any container, but cannot clear NODE_ID_LABEL on a task's.
   return listed
     .filter(({ Labels }) => Labels[NODE_ID_LABEL] === '')
     .map(({ Id, Labels }) => ({ containerId: Id, taskId: Labels[TASK_ID_LABEL] ?? '' }))

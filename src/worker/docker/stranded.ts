@@ -12,7 +12,10 @@ const SHORT_ID_LENGTH = 12
 /** The names of the engine's networks, by their ids. */
 export type EngineNetworks = ReadonlyMap<string, string>
 
-/** The names of a container's networks that the engine no longer has. Before its first start, a container knows only their names. */
+/**
+ * The names of a container's networks that the engine no longer has. Networks are compared by id, or by name if the container has never
+ * started, because it has no network ids until then.
+ */
 export function lostNetworks(
   endpoints: Readonly<Record<string, { readonly NetworkID?: string }>>,
   present: EngineNetworks,
@@ -24,9 +27,9 @@ export function lostNetworks(
 }
 
 /**
- * Whether the managers have made the attachment for this container. The address cannot show that: a later network of the same name may have
- * given it to another container.
- * @param names as in GET /containers/json
+ * Whether the managers have made the attachment for this container. Comparing addresses would not be enough: a later network of the same
+ * name may have given the same address to another container.
+ * @param names the container's names, as in GET /containers/json
  */
 export function belongsTo({ spec, attachments }: Task, id: string, names: readonly string[]): boolean {
   const shortId = id.slice(0, SHORT_ID_LENGTH)
@@ -53,7 +56,7 @@ export function networkNeedsFor(
   const attachment = attachments
     .flatMap((task) => task.attachments)
     .find(({ networkId }) => networks.get(networkId)?.spec.Name === clusterNameOf(name, networkId))
-  // `bridge` stands for the container's other networks, so that no egress link is added.
+  // `bridge` is a placeholder for the container's other networks. It keeps `networksFor` from adding the egress network.
   return attachment && { ...common, attachments: [attachment], others: ['bridge'] }
 }
 

@@ -25,7 +25,7 @@ const TABLE = 'table'
 const SECRET = 'table-secret'
 const NOTE = 'loaded'
 const SCRATCH = 'table-scratch'
-/** How long unused files in `links/` are kept: a request may have just read a link to such a file. */
+/** How long unused files in the table's `links/` folder are kept. A request in progress may just have read an entry that refers to one. */
 const LINGER_MS = 60_000
 
 export async function tableMount(
@@ -44,7 +44,7 @@ export async function tableMount(
 export class TableFolder {
   readonly #folder: string
   readonly #clock: Clock
-  /** the files of the table; undefined if they must be read */
+  /** the content of each file of the table, by path; undefined if the files must be read again */
   #present: Map<string, string> | undefined
   #unusedSinceMs = new Map<string, number>()
 
@@ -53,12 +53,14 @@ export class TableFolder {
     this.#clock = clock
   }
 
-  /** undefined if an older worker has created the container, which then has no table */
+  /** The secret in the URL at which Caddy gets its certificates. undefined if an older worker created the container without a table. */
   get secret(): string | undefined {
     return this.#read(SECRET)
   }
 
-  /** A text that survives a restart of the worker. */
+  /**
+   * What the worker has last loaded into Caddy (see proxy-loader.ts). It is kept in a file, so that it survives a restart of the worker.
+   */
   get note(): string | undefined {
     return this.#read(NOTE)
   }
@@ -68,7 +70,7 @@ export class TableFolder {
     else this.#put(join(this.#folder, NOTE), text)
   }
 
-  /** Adds files in the given order, and only then removes the others. */
+  /** Makes the table's files equal to `wanted`. Writes them in the given order, and only then removes the files that are not wanted. */
   async write(wanted: ReadonlyMap<string, string>): Promise<void> {
     const present = this.#present
     this.#present = undefined
@@ -125,7 +127,7 @@ export class TableFolder {
     renameSync(scratch, target)
   }
 
-  /** Also removes the folders that become empty, except those that all hosts share. */
+  /** Removes a file of the table, and the folders that become empty by that, except the top folders that all hosts share. */
   #remove(path: string): void {
     rmSync(this.#inTable(path), { force: true })
     for (let folder = dirname(path); folder.split('/').length > 2; folder = dirname(folder)) {

@@ -108,13 +108,13 @@ export class TaskFiles {
     await mkdir(this.#root, { recursive: true, mode: 0o700 })
     // The directory may already be in memory: execRoot is often on tmpfs (/run), or an earlier process has mounted this one.
     if (MEMORY_FILE_SYSTEMS.has((await statfs(this.#root)).type)) return
-    // The source is named `tmpfs` as in Docker, because containers can see it.
+    // The mount's source is named `tmpfs`, as in Docker, because containers can see that name.
     await run('mount', ['-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev', 'tmpfs', this.#root])
   }
 }
 
 /**
- * The values of the secrets that are variables, by the variable's name.
+ * The values of the secrets that the container gets as environment variables, by the variable's name.
  * @throws {CodedError} TASK_FAILED if a secret is missing or cannot be a variable
  */
 export function secretVariables(resolved: ResolvedTask, expanded: ContainerSpec): ReadonlyMap<string, string> {

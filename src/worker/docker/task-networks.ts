@@ -54,7 +54,8 @@ export interface ContainerNetworks {
   /** networks that must exist while the container does */
   readonly networks: readonly LocalNetwork[]
   /**
-   * by name of the engine network; older engines accept only the first one in the request that creates the container
+   * The container's settings for each network, by the network's name on the engine. Older engines accept only the first of them in the
+   * request that creates the container.
    */
   readonly endpoints: readonly (readonly [name: string, settings: EndpointSettings])[]
   /**
@@ -85,16 +86,19 @@ export interface NetworkNeeds {
   readonly networks: ReadonlyMap<string, Network>
   /** names of networks outside the cluster to which the container is connected too, such as `bridge` */
   readonly others: readonly string[]
-  /** The container already is on an overlay that is not internal, and needs an egress link even without `attachments`. */
+  /**
+   * True if the container is already on an overlay network that is not internal. It then needs the egress network (for outgoing traffic)
+   * even if `attachments` is empty.
+   */
   readonly isOnOpenOverlay?: boolean
-  /** The container never changes its networks, so the data plane can be told of them in advance. */
+  /** True for a task's container. It never changes its networks, so the data plane can be told about all of them in advance. */
   readonly isTask?: boolean
   readonly publishesOnHost: boolean
-  /** host-mode ports, if the container is on the ingress network; for other containers, the engine's bridge publishes them */
+  /** Host-mode ports. The data plane publishes them if the container is on the ingress network; otherwise a bridge of the engine does. */
   readonly ports?: readonly HostModePort[]
   /** the container's own name servers (`--dns`) */
   readonly nameServers: readonly string[]
-  /** the user's options of end points, by id of the network */
+  /** the driver options (`DriverOpts`) that the user has set for each network, by the network's id */
   readonly driverOptions?: ReadonlyMap<string, DriverOptions>
 }
 
@@ -126,7 +130,7 @@ export function containerNetworks(
   )
 }
 
-/** A spec cannot set the options that swarmd uses itself, such as those that publish ports. */
+/** Drops the driver options that swarmd uses itself, such as those that publish ports, so that a spec cannot set them. */
 function usersOptions(options: DriverOptions | null | undefined): DriverOptions {
   return Object.fromEntries(Object.entries(options ?? {}).filter(([key]) => !key.startsWith('io.swarmctl.')))
 }
@@ -135,7 +139,7 @@ function usersOptions(options: DriverOptions | null | undefined): DriverOptions 
 export function networksFor(needs: NetworkNeeds, facts: DataPlaneFacts): ContainerNetworks {
   const parts = needs.attachments.flatMap(({ networkId }) => nodeLocalPart(needs.networks.get(networkId)) ?? [])
   const attachments = needs.attachments.filter(({ networkId }) => !parts.some(({ id }) => id === networkId))
-  // A network with a gateway of its own takes the place of the data plane's egress link.
+  // A node-local network that is not internal has its own gateway, so the container then needs no egress network for outgoing traffic.
   const open = parts.filter(({ nodeLocal }) => !nodeLocal.isInternal).map(({ name }) => name)
   const rest = overlaysFor(
     { ...needs, attachments, others: [...open, ...needs.others] },
@@ -187,7 +191,7 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
   const overlays = places.filter(({ network }) => !network.spec.Ingress)
   const hasOwnLink = overlays.length > 0 || nodeLocal.length > 0
-  // Older engines number the links in this order, so that the container's host name resolves to the address of `eth0`.
+  // Older engines number the container's interfaces by network name. With the same order, the host name resolves to `eth0`'s address.
   const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
   const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {
@@ -233,8 +237,8 @@ export function withPartNames(networks: ContainerNetworks, partNames: ReadonlyMa
 }
 
 /**
- * Tells the network driver how many cluster networks the container joins. Older engines need the links only after the
- * last join, so the driver can then create them in parallel.
+ * Adds a driver option that tells the network driver how many cluster networks the container joins. Older engines need the network
+ * interfaces only after the last join, so the driver can then create them in parallel.
  */
 export function withSiblings({ endpoints, networks }: ContainerNetworks): ContainerNetworks['endpoints'] {
   const ours = new Set(networks.flatMap(({ name, driver }) => (driver === undefined ? [] : [name])))

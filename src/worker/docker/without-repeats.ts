@@ -21,7 +21,7 @@ export async function* withoutRepeats(chunks: AsyncIterable<Uint8Array>): AsyncI
 
 class SentLines {
   readonly #fingerprints: number[] = []
-  /** by stream, because the engine stamps stdout and stderr independently */
+  /** the timestamp of the last line of each stream; the engine stamps stdout and stderr independently */
   readonly #lastStamps = new Map<number, string>()
   /** during a repeat, the index in `#fingerprints` of the line that is expected next */
   #next: number | undefined

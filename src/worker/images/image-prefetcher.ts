@@ -22,7 +22,7 @@ export interface ImagePrefetcherOptions {
 interface Fetch {
   command: NextImage
   readonly abort: AbortController
-  /** as in NextImageReport; undefined until the first attempt has ended */
+  /** why the node lacks the image, or '' if it has the image; undefined until the first attempt has ended */
   error: string | undefined
 }
 
@@ -43,7 +43,7 @@ export class ImagePrefetcher {
     return [...this.#fetches.values()].map(({ command }) => command)
   }
 
-  /** Replaces all commands. A fetch that has no command any more is cancelled. */
+  /** Sets the images to prefetch, replacing the previous list. Cancels the fetches of images that are no longer listed. */
   set(commands: readonly NextImage[]): void {
     const wanted = new Map(commands.map((command) => [keyOf(command), command]))
     for (const [key, { abort }] of this.#fetches) {
@@ -70,7 +70,10 @@ export class ImagePrefetcher {
     }
   }
 
-  /** @returns whether the result is final */
+  /**
+   * Tries once to fetch the image.
+   * @returns false if the fetch should be retried
+   */
   async #attempt(fetch: Fetch): Promise<boolean> {
     const { executor, log } = this.#options
     const { command, abort } = fetch

@@ -9,7 +9,7 @@ type Send = (message: WorkerMessage) => void
 const OLD_LEADER = "the leader's swarmd is too old to bring the image from another node: upgrade it"
 
 export class ImageRequests {
-  /** by task */
+  /** the unanswered requests, by task id */
   readonly #waiting = new Map<string, { readonly request: ImageRequest; readonly answer: (problem: string) => void }>()
   #leader: { readonly send: Send; readonly featureLevel: number } | undefined
 
@@ -27,8 +27,8 @@ export class ImageRequests {
   }
 
   /**
-   * One call at a time for each task.
-   * @returns why the engine still lacks the image; '' if it has it now
+   * Asks the leader for the image, and waits for its answer. Calls for the same task must not overlap.
+   * @returns why the engine still lacks the image; '' if the engine has it now
    * @throws {CodedError} STEP_ABORTED
    */
   ask(request: ImageRequest, signal: AbortSignal): Promise<string> {
@@ -50,7 +50,7 @@ export class ImageRequests {
     })
   }
 
-  /** A leader before LEVELS.safeUpdates ignores `isRegistryDown`, so it refuses images that are requested only for that reason. */
+  /** A leader with a feature level below LEVELS.safeUpdates ignores `isRegistryDown`, and so refuses a request that has no other reason. */
   #send(request: ImageRequest): void {
     if (!this.#leader) return
     if (this.#leader.featureLevel >= LEVELS.builtImages) this.#leader.send({ kind: 'image-request', ...request })

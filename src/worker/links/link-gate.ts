@@ -1,5 +1,5 @@
-// Opens direct connections (links) between two nodes. A node listens only while it expects a peer. It accepts one connection for each
-// ticket, and only from the node that the leader has named.
+// Opens direct connections (links) between two nodes. A node listens only while it expects a peer. The leader gives both nodes a ticket
+// that identifies the link. A node accepts one connection for each ticket, and only from the node that the leader has named.
 
 import type { Duplex } from 'node:stream'
 import { LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
@@ -33,7 +33,10 @@ export class LinkGate {
     this.#clock = clock
   }
 
-  /** Resolves when the node listens, which it does until `signal` aborts. @throws {Error} EADDRINUSE */
+  /**
+   * Listens for the command's peer until `signal` aborts. Resolves as soon as the port is open.
+   * @throws {Error} EADDRINUSE
+   */
   async expect(command: LinkCommand, onAccepted: Expected['onAccepted'], signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const port = this.#ports.get(command.port) ?? {

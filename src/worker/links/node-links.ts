@@ -14,7 +14,7 @@ import type { LinkStream } from './link-stream.ts'
 export class NodeLinks {
   readonly #gate: LinkGate
   readonly #clock: Clock
-  /** by ticket */
+  /** the open links that no command has taken yet, by ticket */
   readonly #unused = new Map<string, LinkStream>()
   #commands = 0
 

@@ -10,13 +10,13 @@ import { compareText } from '../../lib/text/compare-text.ts'
 export interface HeldLog {
   readonly origin: Pick<LogOrigin, 'taskId' | 'serviceName' | 'stack'>
   readonly sizeBytes: number
-  /** wall time */
+  /** the wall time at which the task ended */
   readonly endedMs: number
 }
 
 /** Largest share of the space that one service may use. */
 export const SERVICE_SHARE = 1 / 4
-/** Half of a service's share, so that a service has room for a task and its predecessor. */
+/** Largest share of the space for one task's log. It is half of SERVICE_SHARE, so that the logs of a task and its predecessor both fit. */
 const TASK_SHARE = SERVICE_SHARE / 2
 const PRESSURE_SHARE = 1 / 32
 const DISK_BLOCK_BYTES = 4096
@@ -31,13 +31,13 @@ export function taskRoomBytes({ sizeBytes }: KeptLogSettings): number {
   return Math.min(KEPT_LIMITS.sizeBytes, sizeBytes * TASK_SHARE)
 }
 
-/** Each log counts with a minimum size, so that one limit bounds both the bytes and the number of logs. */
+/** The space that a log counts for. Each log counts for at least a minimum, so that the size limit also limits the number of logs. */
 export function costOf({ sizeBytes }: HeldLog, bounds: KeptLogSettings): number {
   const onDisk = Math.ceil(sizeBytes / DISK_BLOCK_BYTES) * DISK_BLOCK_BYTES
   return Math.max(onDisk, Math.floor(bounds.sizeBytes / KEPT_LIMITS.logs))
 }
 
-/** Uses names, not ids, so that a service that is removed and deployed again stays the same owner. */
+/** Identifies the service that a log belongs to. Uses names, not ids, so that a service that is removed and deployed again is the same. */
 export function ownerOf({ origin }: HeldLog): string {
   return `${origin.serviceName}/${origin.stack ?? ''}`
 }

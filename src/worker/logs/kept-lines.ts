@@ -1,5 +1,5 @@
-// Merges any number of kept logs into one stream, sorted by time. Blocks are unpacked in the order of their first lines, so memory holds
-// only one block for each task that ran at the current point in time.
+// Merges the kept logs of any number of ended tasks into one stream, sorted by time. Each log consists of compressed blocks (log-file.ts).
+// Blocks are unpacked in the order of their first lines, so memory holds only one block for each task that ran at the time being read.
 
 import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
@@ -8,7 +8,7 @@ import type { Block, KeptLog } from './log-file.ts'
 import type { LogStore } from './log-store.ts'
 
 export interface KeptLine extends Frame {
-  /** the index of its log */
+  /** the index in `KeptLinesOptions.logs` of the log that the line comes from */
   readonly from: number
   readonly timeUs: number
 }
@@ -35,7 +35,7 @@ interface Part extends Block {
 
 export class KeptLines {
   readonly #given: KeptLinesOptions
-  /** sorted by their first lines */
+  /** the blocks of all logs, sorted by the time of their first line */
   readonly #parts: readonly Part[]
   readonly #isWanted: (line: KeptLine) => boolean
 

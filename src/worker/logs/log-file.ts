@@ -10,7 +10,7 @@ export interface Block {
   /** offset in the file */
   readonly at: number
   readonly sizeBytes: number
-  /** Times never decrease from block to block, even if the clock was set back. */
+  /** The times of the block's first and last line. They never decrease from block to block, even if the clock was set back. */
   readonly firstUs: number
   readonly lastUs: number
 }
@@ -51,14 +51,14 @@ export class LogPacker {
     this.#roomBytes = roomBytes
   }
 
-  /** @param line with timestamp and details */
+  /** @param line a log line that includes its timestamp and details */
   add(line: Frame): void {
     this.#lines.push(line)
     this.#lineBytes += line.payload.length
     if (this.#lineBytes >= Math.min(BLOCK_BYTES, this.#roomBytes / 2)) this.#pack()
   }
 
-  /** undefined if there is no line */
+  /** Returns the content of the log's file, and its description; undefined if no line is left to store. */
   finish(origin: LogOrigin, endedMs: number): { readonly log: KeptLog; readonly bytes: Buffer } | undefined {
     this.#pack()
     if (this.#blocks.length === 0) return undefined

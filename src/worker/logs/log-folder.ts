@@ -7,10 +7,10 @@ import { setAside } from '../../lib/files/set-aside.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 
 export interface LogFolder {
-  /** Creates the folder if it is missing. Call this first. */
+  /** Lists the files, and creates the folder if it is missing. Call this before the other methods. */
   names(): Promise<readonly string[]>
   sizeOf(name: string): Promise<number>
-  /** Returns fewer bytes at the end of the file. */
+  /** Reads `sizeBytes` bytes from the offset `at`, or fewer if the file ends earlier. */
   read(name: string, at: number, sizeBytes: number): Promise<Buffer>
   /** Does not sync, so that it never delays the syncs of Raft's log. A crash may leave the file incomplete. */
   write(name: string, bytes: Buffer): Promise<void>

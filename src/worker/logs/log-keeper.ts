@@ -33,9 +33,9 @@ export interface LogKeeperOptions {
 interface Entry {
   readonly taskId: string
   origin: LogOrigin | undefined
-  /** undefined: the container has been removed */
+  /** the task's container; undefined once it has been removed */
   container: ObservedContainer | undefined
-  /** undefined while the container runs */
+  /** the wall time at which the container ended; undefined while it runs */
   endedMs: number | undefined
   /** Aborts when the container is no longer needed: the engine has opened its log, or the copy has ended. */
   readonly opened: AbortController
@@ -62,14 +62,14 @@ export class LogKeeper {
   readonly #options: LogKeeperOptions
   readonly #time: SteadyTime
   readonly #entries = new Map<string, Entry>()
-  /** entries with work to do; those of `#urgent` go first, because somebody waits for them */
+  /** Entries with work to do. Those that are also in `#urgent` go first, because a reader or a container's removal waits for them. */
   readonly #due = new Set<Entry>()
   readonly #urgent = new Set<Entry>()
   readonly #busy = new Map<Entry, Promise<void>>()
   readonly #loaded = new AbortController()
-  /** undefined until a leader has sent the settings. Defaults could evict logs that the cluster wants to keep. */
+  /** The limits for kept logs; undefined until a leader has sent them. There are no defaults, which could evict logs that should stay. */
   #settings: KeptLogSettings | undefined
-  /** set while the log store is open */
+  /** the signal that was passed to `run`; set once the log store is loaded */
   #running: AbortSignal | undefined
   #isListed = false
   #wake = new AbortController()
@@ -163,7 +163,10 @@ export class LogKeeper {
     for (const { copied } of entries) await sleep(clock, Math.max(0, endMs - clock.nowMs()), copied.signal, signal)
   }
 
-  /** Deletes the service's kept logs. Its lines so far will not be kept later either. @returns the number of deleted logs */
+  /**
+   * Deletes the service's kept logs. Lines that its existing containers have printed so far will not be kept later either.
+   * @returns the number of deleted logs
+   */
   async delete(serviceName: string): Promise<number> {
     const { safeguards, clock } = this.#options
     await sleep(clock, READER_WAIT_MS, this.#loaded.signal)
@@ -209,10 +212,10 @@ export class LogKeeper {
     const bounds = this.#bounds()
     if (bounds) await this.store.trim(bounds, clock.wallMs())
     if (!this.#isListed) return
-    // These containers were removed while swarmd was stopped.
+    // A held log without an entry belongs to a container that was removed while swarmd was stopped.
     for (const origin of await safeguards.held())
       if (!this.#entries.has(origin.taskId)) this.#gone(this.#insert(origin.taskId, origin))
-    // The engine may have rotated the file that is held.
+    // Link the logs of running containers again, because the engine may have rotated the file that `safeguards` holds.
     for (const entry of this.#entries.values()) if (entry.endedMs === undefined) this.#due.add(entry)
   }
 
@@ -286,7 +289,7 @@ export class LogKeeper {
     if (packed) await this.store.add(packed.log, packed.bytes, this.#bounds() ?? bounds, clock.wallMs())
   }
 
-  /** A restarted worker may find a container whose task it no longer knows. */
+  /** Finds out whose log this is if the task is not in the assignments, which can happen after a restart of the worker. */
   async #unassignedOrigin({ taskId, container }: Entry, signal: AbortSignal): Promise<LogOrigin | undefined> {
     const { safeguards } = this.#options
     const held = (await safeguards.held()).find((origin) => origin.taskId === taskId)

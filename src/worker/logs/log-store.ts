@@ -14,8 +14,8 @@ import type { LogFolder } from './log-folder.ts'
 const DELETIONS_FILE = 'deletions.json'
 
 /**
- * `taskIds`: the tasks that had lines at the time of the deletion; undefined if unknown. Later tasks keep their logs, even if `untilUs`
- * came from a clock that was ahead.
+ * Records that a user has deleted a service's logs up to the time `untilUs`. `taskIds` are the tasks that had lines then, or undefined if
+ * that is unknown. Other tasks keep their logs, even if `untilUs` came from a clock that was ahead.
  */
 type Deletion = readonly [name: string, untilUs: number, taskIds?: readonly string[]]
 
@@ -42,7 +42,7 @@ export class LogStore {
     return this.#logs
   }
 
-  /** Lines of the task up to this time must not be kept. */
+  /** The time up to which a user has deleted this task's lines, which must not be kept again; undefined if none were deleted. */
   deletedUntilUs({ serviceName, taskId }: LogOrigin): number | undefined {
     const [, untilUs, taskIds] = this.#deletions.get(serviceName) ?? []
     return taskIds && !taskIds.includes(taskId) ? undefined : untilUs
@@ -61,7 +61,7 @@ export class LogStore {
     })
   }
 
-  /** Makes room first, so that the folder never outgrows its bounds. */
+  /** Stores a log. Evicts other logs first, so that the folder never exceeds `bounds`. */
   add(log: KeptLog, bytes: Buffer, bounds: KeptLogSettings, nowMs: number): Promise<void> {
     return this.#mutex.run(async () => {
       if (this.#isDeleted(log)) return
@@ -83,7 +83,8 @@ export class LogStore {
   }
 
   /**
-   * @param taskIds the service's tasks whose lines the node has outside this store; undefined if that is unknown
+   * Deletes the kept logs of a service, and records the deletion.
+   * @param taskIds the service's tasks whose lines this node still has elsewhere, such as in a container; undefined if unknown
    * @returns how many logs were deleted
    */
   delete(serviceName: string, nowMs: number, taskIds: readonly string[] | undefined): Promise<number> {

@@ -18,7 +18,7 @@ export interface LogStreamOptions {
   readonly search: LogSearch
 }
 
-/** @param container undefined if the task has none any more */
+/** Streams one task's log from its container, or else from the log store. `container` is undefined if the task has none any more. */
 export async function* taskLogStream(
   { executor, logs: keeper, search }: LogStreamOptions,
   { taskId, container }: { readonly taskId: string; readonly container: ObservedContainer | undefined },
@@ -36,7 +36,7 @@ export async function* taskLogStream(
       return
     } catch (error) {
       if (hasBegun || errorCode(error) !== 'ENGINE_ERROR') throw error
-      // 404 and 409 are no errors: the container is being removed, and if it printed nothing, there is no kept log either.
+      // 404 and 409 mean that the container is being removed. Do not report them: a task that printed nothing has no kept log either.
       if (!isEngineError(error, 404) && !isEngineError(error, 409)) refusal = error as Error
     }
   }
@@ -50,7 +50,7 @@ export async function* taskLogStream(
     yield joinFrames(portion.map((line) => styled(line, options)))
 }
 
-/** See KEPT_STREAM. */
+/** Streams the kept logs that the query selects, merged by time. KEPT_STREAM describes the frames with metadata. */
 export async function* keptLogStream(
   keeper: LogKeeper,
   search: LogSearch,

@@ -26,7 +26,7 @@ export class Attachments {
   readonly #random: Random
   readonly #log: Log
   readonly #waiting = new Map<string, Waiting>()
-  /** undefined while the worker has no session with a manager that supports attachments */
+  /** sends a message to the leader; undefined while the worker has no session with a manager that supports attachments */
   #send: Send | undefined
 
   constructor(options: { readonly clock: Clock; readonly random: Random; readonly log: Log }) {

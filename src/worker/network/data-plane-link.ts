@@ -19,7 +19,7 @@ import { type DesiredChange, type DesiredState, DesiredStore, type Self } from '
 export interface RecordChange {
   /** true: `set` replaces all earlier records */
   readonly complete: boolean
-  /** if given, a complete set replaces only the records of these sections */
+  /** if given, a complete set replaces only the records in these sections of the assignments (see api/resumption.ts) */
   readonly outdated?: ReadonlySet<string> | undefined
   readonly set: readonly DataPlaneRecord[]
   readonly removed: readonly DataPlaneKey[]
@@ -30,7 +30,7 @@ export interface DataPlaneLinkOptions {
   readonly dataPlane: Pick<DataPlane, 'apply'>
   readonly clock: Clock
   readonly log: Log
-  /** called after `answer`, when the kernel has applied all records up to this sequence number of the current session */
+  /** Called after a call of `answer`, once the kernel has the records of all assignment messages up to `sequence` in this session. */
   readonly onProgrammed: (sequence: number) => void
   /**
    * Returns a function that checks whether another task's container on this node still uses an end point's address. Such an end point is
@@ -44,7 +44,7 @@ const RETRY_MS = { first: 100, max: 5_000 }
 export class DataPlaneLink {
   readonly #options: DataPlaneLinkOptions
   readonly #wanted = new DesiredStore()
-  /** by the id in the record's key, which no other record has */
+  /** keys of the records that have changed since the data plane was last updated, by their id, which is unique across all kinds */
   readonly #dirty = new Map<string, DataPlaneKey>()
   /** new end points whose address is still used by another container on this node */
   readonly #held = new Map<string, DataPlaneKey>()
@@ -55,7 +55,7 @@ export class DataPlaneLink {
   #everythingKnown = false
   #sendComplete = true
   #revision: number
-  /** the last sequence number of this session, and the last one that the data plane has applied */
+  /** Sequence numbers in this session: of the last accepted message, and of the last one whose records the data plane has applied. */
   #sequence = 0
   #programmed = 0
   /** the last sequence number for which the manager wants an answer */
@@ -160,8 +160,8 @@ export class DataPlaneLink {
             { err: errorMessage(error) },
             'could not send changes to the data plane, will try again',
           )
-        // Managers wait until no node sends traffic to a withdrawn end point. A node without a data plane sends none,
-        // so it confirms at once.
+        // Managers wait until no node sends traffic to a withdrawn end point. A node whose data plane is unavailable sends none, so it
+        // confirms the records at once.
         if (errorCode(error) === 'DATA_PLANE_UNAVAILABLE') this.#tell(session, sequence)
         await sleep(this.#options.clock, backoffMs(RETRY_MS, failures++), signal)
       }

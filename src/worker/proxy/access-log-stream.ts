@@ -15,7 +15,10 @@ const POLL_MS = 250
 /** A file's modification time can be a little earlier than the time of its last line. */
 const FILE_TIME_MS = 2_000
 
-/** Yields one AccessEntry per line. An empty line marks the end of past requests. The stream ends when the proxy stops, or earlier. */
+/**
+ * Yields one AccessEntry per line, as JSON. An empty line follows the past requests. Without `follow` the stream ends there; otherwise it
+ * continues until the proxy stops or `signal` aborts.
+ */
 export async function* accessLogStream(
   { folder, isRunning, clock }: AccessLogSource,
   query: AccessQuery,

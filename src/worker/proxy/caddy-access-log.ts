@@ -4,11 +4,14 @@ import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
-/** An anonymous volume of the proxy's container. */
+/** The folder of the access log in the proxy's container. An anonymous volume is mounted there. */
 export const LOG_FOLDER = '/run/swarmctl-log'
 export const ACCESS_LOGGER = 'http.log.access'
 
-/** Any header may carry a password or a session token, so only the two headers in `APPENDED` are logged. */
+/**
+ * Fields that are removed from the log. Any header may carry a password or a session token, so all headers are removed here, and `APPENDED`
+ * adds back two harmless ones.
+ */
 const DROPPED: readonly string[] = [
   'request>headers',
   'request>tls',
@@ -34,7 +37,7 @@ export const ACCESS_LOG: object = {
   },
 }
 
-/** Runs before all routes. */
+/** Adds the fields of `APPENDED` to a request's log line. This route must come before all others. */
 export const LOG_FIELDS: CaddyRoute = {
   handle: Object.entries(APPENDED).map(([key, value]) => ({ handler: 'log_append', key, value })),
 }

@@ -20,7 +20,7 @@ const ENCODE = {
   match: { headers: { 'Content-Type': [] } },
 } as const
 
-/** For `handle_response` of a reverse proxy. A 206 is not compressed, because its range refers to the uncompressed bytes. */
+/** The `handle_response` entries that make a reverse proxy compress. Status 206 is left out: its range refers to uncompressed bytes. */
 export const COMPRESSION: readonly object[] = [
   {
     match: {

@@ -31,7 +31,7 @@ function allOf(conditions: readonly Condition[], reading: Reading): object {
   return every(conditions.map((one) => matcherOf(one, reading)))
 }
 
-/** A matcher can have each kind of test only once, so "all" is written as "none fails". */
+/** Combines matchers with AND. One Caddy matcher can hold each kind of test only once, so "all match" is written as "none fails". */
 function every(matchers: readonly object[]): object {
   return matchers.length === 0 ? {} : { not: matchers.map((one) => ({ not: [one] })) }
 }
@@ -66,7 +66,7 @@ function matcherOf(condition: Condition, reading: Reading): object {
   }
 }
 
-/** Unlike `vars_regexp`, an expression never treats braces in the request as placeholders. */
+/** Matches a placeholder's value against a regex. Uses `expression`, because `vars_regexp` may read braces in a request as placeholders. */
 function matches(placeholder: string, regex: string): object {
   return { expression: `${placeholder}.matches(${JSON.stringify(regex)})` }
 }

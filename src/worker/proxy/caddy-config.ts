@@ -34,7 +34,7 @@ const NOT_FOUND: CaddyRoute = { handle: [answer(404, 'No service has this route.
 type RoutesOf = (scheme: SiteRoute['scheme']) => readonly CaddyRoute[]
 
 export interface ConfigOptions {
-  /** If given, Caddy looks sites up in the table (see caddy-lookup.ts) instead of having them in its configuration. */
+  /** If given, Caddy looks sites up in a table of files (see caddy-lookup.ts) instead of having them in its configuration. */
   readonly lookup?: Lookup
   readonly settings?: ProxySettings
 }
@@ -48,7 +48,7 @@ export function caddyConfig(
   const { lookup, settings: wanted = DEFAULT_PROXY_SETTINGS } = options
   const isBlind = dialect === '2.6' && hasFront(wanted)
   const settings = isBlind ? DEFAULT_PROXY_SETTINGS : wanted
-  // No access log without the table: such a proxy has no volume for the log, or its Caddy cannot add fields to it.
+  // A proxy without the lookup table writes no access log: it has no volume for the log, or its Caddy is too old to add our fields.
   const logsAccess = settings.logsAccess && lookup !== undefined
   const sites = all
     .filter((site) => !lookup || hasOddNames(site))
@@ -78,7 +78,7 @@ export function caddyConfig(
     protocols: ['h1', 'h2', 'h2c'],
   }
   const https = {
-    // A CDN or load balancer in front of the proxy may redirect the ACME server to HTTPS.
+    // Answer ACME challenges here too if a CDN or load balancer is in front of the proxy: it may redirect the ACME server to HTTPS.
     ...server((routesOf) => [...(hasFront(settings) ? challenge : []), ...routesOf('https')]),
     ...frontFields(settings, [{ wrapper: 'tls' }]),
     listen: [':443'],

@@ -5,7 +5,7 @@ import { answer, type CaddyRoute } from './caddy-routes.ts'
 
 const STATUS = '{http.error.status_code}'
 
-/** For `errors` of a server. Without them, Caddy answers with an empty page. */
+/** The routes for the `errors` field of a Caddy server. Without them, Caddy answers a failed request with an empty page. */
 export const FAILURE_PAGES: readonly CaddyRoute[] = [
   ...(
     [
@@ -21,8 +21,9 @@ export const FAILURE_PAGES: readonly CaddyRoute[] = [
 ]
 
 /**
- * Logs one line for each failed request. Caddy writes that line at level DEBUG if an error page has handled the failure. Two noisy loggers
- * are excluded: the reverse proxy logs each lookup of a service without tasks, and the TLS handshake each unknown name.
+ * Caddy's log settings, which give one line for each failed request. `failures` has the level DEBUG, because Caddy writes that line at
+ * DEBUG if an error page has handled the failure. Two noisy loggers are excluded: the reverse proxy logs each lookup of a service without
+ * tasks, and the TLS handshake logs each unknown host name.
  */
 export const LOGS = {
   default: {

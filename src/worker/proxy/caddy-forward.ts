@@ -15,19 +15,23 @@ const PEER_TIMEOUT_MS = 30_000
 /** Closes idle connections before the back end does, which could fail a request. Node.js and Apache close them after 5 s. */
 const POOLED = { idle_timeout: '4s', max_idle_conns_per_host: 64 } as const
 /**
- * Disables pooling for a server if the same request may go on to another server. Caddy 2.11 keeps the address to dial in a request
- * variable. If a pooled connection becomes free first, the request moves on, and its pending dial reaches the next server. That connection
- * would join this server's pool, where an application's 200 could be mistaken for a successful login.
+ * Disables connection pooling. This is needed for an upstream if the same request may go on to a second upstream, as it does from an auth
+ * server to a task. Caddy 2.11 keeps the address to dial in a variable of the request. If a pooled connection becomes free while a dial is
+ * pending, the request moves on, and the dial reaches the second upstream. That connection would join the first upstream's pool, where an
+ * application's 200 could be mistaken for a successful login.
  */
 export const UNPOOLED = { enabled: false } as const
 const NOT_CONNECTED = '^dial |no upstreams available$'
-/** Matches no request. Without it, Caddy retries every failed GET, even one that a task has already received. */
+/** A `retry_match` that matches no request. Without it, Caddy retries every failed GET, even one that a task has already received. */
 const ONLY_UNSENT: readonly object[] = [{ not: [{}] }]
 
-/** Undoes Caddy's addition to Via, which stops nginx from compressing. The name in `delete` is `Via` only if the client sent none. */
+/**
+ * Restores the client's Via header, because the entry that Caddy adds to it stops nginx from compressing. The name in `delete` expands to
+ * `Via` only if the client has sent no such header.
+ */
 const CLIENTS_VIA = { set: { Via: ['{http.request.header.Via}'] }, delete: ['Via{http.request.header.Via}'] } as const
 
-/** Go guesses a missing Content-Type, and could serve an uploaded file as HTML although the task forbids sniffing. */
+/** Sets a neutral Content-Type if the task sends none and forbids sniffing. Go would guess one, and could serve an upload as HTML. */
 const NO_GUESSED_TYPE = {
   require: { status_code: [200, 206], headers: { 'Content-Type': null, 'X-Content-Type-Options': [] } },
   set: { 'Content-Type': ['application/octet-stream'] },
@@ -35,14 +39,15 @@ const NO_GUESSED_TYPE = {
 
 export interface Forwarding {
   readonly changes: HeaderChanges
-  /** false: the request may go to another server after the task, see `UNPOOLED` */
+  /** false if the request may go on to another upstream after the task, such as a server of error pages; see `UNPOOLED` */
   readonly isLastServer: boolean
 }
 
 /**
- * Forwards a request, with retries. The first attempt may use a pooled connection. If the task closes it, Go's transport repeats a safe
- * request at the same address, so a refused connection can also mean that the request crashed the task. Later attempts therefore use only
- * new connections, and stop at the first task that accepts one.
+ * Handlers that forward a request to a task, with retries. The first attempt may use a pooled connection. If the task closes that
+ * connection, Go's transport silently repeats a safe request at the same address. So a refused connection in the first attempt may mean
+ * that this very request has crashed the task. To keep it from crashing all tasks, later attempts use only new connections, and stop at the
+ * first task that accepts one.
  */
 export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }: Forwarding): readonly object[] {
   const backend = { ...to, changes }

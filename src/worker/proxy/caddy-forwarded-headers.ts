@@ -9,7 +9,7 @@ const SEPARATORS: readonly string[] = ['-', '_', '.']
 
 const FORWARDED: readonly string[] = ['For', 'Host', 'Method', 'Port', 'Prefix', 'Proto', 'Server', 'Uri', 'Tls*']
 
-/** Runs before all routes, after `frontRoutes`. Caddy sets X-Forwarded-For and -Host when it forwards. */
+/** This route runs after `frontRoutes` and before the sites' routes. X-Forwarded-For and -Host are set later, when Caddy forwards. */
 export function forwardedHeaders({ clientHeader }: ProxySettings): CaddyRoute {
   const set = {
     [clientHeader]: [CLIENT],
@@ -32,7 +32,7 @@ export function forwardedHeaders({ clientHeader }: ProxySettings): CaddyRoute {
     ...spellings('X-Real-Ip'),
     ...(/^X-Forwarded-/i.test(clientHeader) ? [] : spellings(clientHeader)),
     ...FORWARDED.map((name) => `X-Forwarded-${name}`),
-    // Few patterns, since each `*` costs a pass over all headers.
+    // These few broad patterns cover the other spellings, because each pattern with `*` costs Caddy a pass over all headers.
     ...['X-Forwarded_*', 'X-Forwarded.*', 'X_Forwarded*', 'X.Forwarded*'],
   ]
   const own = [...Object.keys(set), 'X-Forwarded-Prefix'].join('|')
@@ -44,7 +44,10 @@ export function withoutClientHeaders(names: readonly string[]): object {
   return removal(names.flatMap(spellings), names.map((name) => name.replace(/[^\w-]/g, '\\$&')).join('|'))
 }
 
-/** Also removes our header names from `Connection`. Caddy drops the headers listed there when it forwards, even our own values. */
+/**
+ * A handler that deletes the request headers `names`. It also removes the names that match `own` from the Connection header: when Caddy
+ * forwards a request, it drops the headers listed there, even if the proxy has set them itself.
+ */
 function removal(names: readonly string[], own: string): object {
   const replace = { Connection: [{ search_regexp: `(?i)${own}`, replace: '!' }] }
   return { handler: 'headers', request: { delete: names, replace } }

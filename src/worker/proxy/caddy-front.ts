@@ -6,28 +6,34 @@ import { type CaddyRoute, type Dialect, whenMatches } from './caddy-routes.ts'
 export const CLIENT = '{http.vars.client_ip}'
 export const SCHEME = '{http.vars.scheme}'
 
-/** Replaces the front's address, which `reverse_proxy` would send. With one entry, a task may read the list from either end. */
+/**
+ * Sets X-Forwarded-For to the client's address alone, where Caddy would send the address of the CDN or load balancer. With a single entry,
+ * it does not matter from which end a task reads the list.
+ */
 export const ONLY_CLIENT = { 'X-Forwarded-For': [CLIENT] } as const
 
-/** Matches the last value, which is the front's own if the front appends to the header. */
+/** Matches an X-Forwarded-Proto whose last value is https or wss. If a CDN or load balancer appends to the header, the last is its own. */
 const SAYS_HTTPS = String.raw`(?i)(?:^|,)\s*(?:https|wss)\s*$`
 
 /** The client address that is used if a trusted proxy's header has no valid address. */
 const UNKNOWN = '0.0.0.0'
 const MAX_ENTRIES = 8
-/** An address may have brackets, a port and a zone, and an IPv4 address may be mapped to IPv6. */
+/** The forms of one entry in the header with client addresses: with or without brackets, port and zone, or IPv4 mapped into IPv6. */
 const ENTRY_FORMS: readonly string[] = [
   String.raw`\[?(?:::ffff:)?(\d+(?:\.\d+){3})\]?(?::\d+)?`,
   String.raw`\[([\da-f:.]+)(?:%[\w.-]+)?\](?::\d+)?`,
   String.raw`([\da-f:.]+)(?:%[\w.-]+)?`,
 ]
 
-/** Fields for a Caddy server. `later`: the listener wrappers that come after the PROXY protocol, such as TLS. */
+/**
+ * The fields of a Caddy server that configure the PROXY protocol and the trusted proxies.
+ * @param later the listener wrappers that come after the PROXY protocol, such as TLS
+ */
 export function frontFields(
   { trustedProxies, clientHeader, proxyProtocolFrom }: ProxySettings,
   later: readonly object[],
 ): object {
-  // `skip`: a PROXY line from any other sender is not parsed, which makes its request invalid.
+  // With `skip`, a PROXY line from a sender that is not in `allow` is not parsed, which makes that sender's request invalid.
   const proxyProtocol = { wrapper: 'proxy_protocol', allow: proxyProtocolFrom, fallback_policy: 'skip', timeout: '5s' }
   return {
     ...(proxyProtocolFrom.length > 0 && { listener_wrappers: [proxyProtocol, ...later] }),
@@ -40,7 +46,7 @@ export function frontFields(
   }
 }
 
-/** These routes must run before all others. */
+/** Routes that set CLIENT and SCHEME for a request. They must come before all routes that read these. */
 export function frontRoutes(settings: ProxySettings, dialect: Dialect): readonly CaddyRoute[] {
   const { trustedProxies: ranges } = settings
   const client = dialect === '2.6' && { client_ip: '{http.request.remote.host}' }
@@ -56,8 +62,9 @@ export function frontRoutes(settings: ProxySettings, dialect: Dialect): readonly
 }
 
 /**
- * Reads the header from the right, up to the first entry that is not a trusted address. The client may have forged the rest. Caddy's own
- * search skips entries that it cannot parse, and so would reach the forged part.
+ * Finds the client's address: reads the client header from the right, and takes the first entry that is not a trusted proxy. Entries
+ * further left may be forged by the client. Caddy's own search is not used, because it skips entries that it cannot parse, and so could
+ * reach the forged ones.
  */
 function clientRoutes(settings: ProxySettings, skipped: number): readonly CaddyRoute[] {
   const result = `{swarmctl.client${skipped}}`
@@ -84,8 +91,8 @@ function clientIs(address: string): object {
 }
 
 /**
- * For port 80: a request that reached the front over HTTPS tries these routes first. If none matches, it continues with the http routes,
- * because a service needs no certificate here if the front has one.
+ * For the server on port 80: a request that has reached the CDN or load balancer over HTTPS tries these routes first. If none matches, the
+ * request continues with the http routes, because a service needs no certificate on this proxy if the CDN or load balancer has one.
  */
 export function ifFrontHasHttps(
   { trustedProxies }: ProxySettings,

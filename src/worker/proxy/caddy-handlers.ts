@@ -10,7 +10,7 @@ import { stepRoutes } from './caddy-steps.ts'
 import { adoptSharedCookie, hasCookieOf } from './caddy-sticky.ts'
 
 export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialect: Dialect): readonly CaddyRoute[] {
-  // Both services must be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.
+  // The main service and the canary must both be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.
   const main = { ...backend, sticky: backend.sticky ?? canary?.backend.sticky }
   const forwarding = { changes: lateChanges(steps), isLastServer: !steps.some(({ kind }) => kind === 'error-pages') }
   return [
@@ -22,7 +22,10 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialec
   ]
 }
 
-/** `percent` is a share of requests, or with a sticky cookie of new clients. At 100 %, the main service's clients move too. */
+/**
+ * Routes that send `percent` of the requests to the canary, or with a sticky cookie, `percent` of the new clients. At 100 %, clients with
+ * the main service's cookie go to the canary too.
+ */
 function canaryRoutes(
   main: Backend,
   { backend, percent }: NonNullable<SiteRoute['canary']>,

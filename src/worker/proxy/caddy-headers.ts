@@ -11,7 +11,9 @@ export interface HeaderChanges {
   readonly delete?: readonly string[]
 }
 
-/** The proxy writes these headers when it forwards a request, so a label can change them only then. */
+/**
+ * The proxy sets these headers when it forwards a request. A change that a route label asks for must therefore be applied that late too.
+ */
 const LATE = /^(Host|Via|X-Forwarded-(For|Host|Proto))$/
 
 /** Keeps Caddy from reading braces as placeholders. */
@@ -38,7 +40,7 @@ export function headerRoutes({ request, response }: Extract<Step, { kind: 'heade
   return handle.length > 0 ? [{ handle }] : []
 }
 
-/** The steps' changes to the LATE headers, which are applied when the request is forwarded. */
+/** The changes that a route's steps make to the headers that match LATE. They are applied when the request is forwarded. */
 export function lateChanges(steps: readonly Step[]): HeaderChanges {
   const all = steps.flatMap((step) => (step.kind === 'headers' ? step.request : []))
   const last = new Map(all.map((header) => [header.name, header]))
@@ -87,7 +89,7 @@ export function cookieRoutes({ name, attributes }: Extract<Step, { kind: 'cookie
   return [{ handle: [{ handler: 'headers', response: { deferred: true, replace } }] }]
 }
 
-/** Applies the changes twice: at once, to cover Caddy's own error responses, and deferred, to override the task's headers. */
+/** Handlers that change response headers twice: at once, for Caddy's own error responses, and deferred, to override the task's headers. */
 function inAnswer(changes: HeaderChanges): readonly object[] {
   return [false, true].map((deferred) => ({ handler: 'headers', response: { ...changes, deferred } }))
 }

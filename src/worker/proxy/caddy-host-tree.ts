@@ -6,7 +6,10 @@ import { NO_DOT_SEGMENTS } from './caddy-steps.ts'
 import { type Chain, chainOf, withValues } from './chains.ts'
 import { PATH_ENDS, siteRules } from './site-rules.ts'
 
-/** Hosts form a tree with groups of these sizes: Caddy tries routes one by one, but binary-searches lists of over 100 hosts. */
+/**
+ * Hosts are arranged in a tree, with groups of these sizes on its levels. That speeds up matching: Caddy tries routes one by one, but uses
+ * a binary search within a list of more than 100 hosts.
+ */
 const GROUP_SIZES: readonly number[] = [128, 12]
 
 /** The routes of a site, and the handler chains (chains.ts) that they invoke by id. */
@@ -18,7 +21,7 @@ interface Sharing {
 /** A cache, since computing the chains of all sites at each change would stall the worker. */
 const SHARING = { http: new WeakMap<Site, Sharing>(), https: new WeakMap<Site, Sharing>() } as const
 
-/** The routes of one server. Handlers take much memory and time to load, so its sites share them. */
+/** Builds the routes of one Caddy server. Its sites share equal handlers, because each handler takes much memory and time to load. */
 export class HostTree {
   readonly #sites: readonly Site[]
   readonly #dialect: Dialect

@@ -35,10 +35,12 @@ const WILDCARD = '+{http.regexp.host.2}'
 const READ_ENTRY = { handler: 'invoke', name: 'entry' }
 const DROP_ENTRY = { handler: 'headers', request: { delete: [SCRATCH_HEADER] } }
 const CHAINS_IN_LIST = 4
-/** The response if the table is inconsistent. A request must not fall through to a route that was not meant for it. */
+/**
+ * The response if the table is inconsistent. The request ends here, so that it cannot fall through to a route that was not meant for it.
+ */
 const BROKEN = [answer(503, 'Service Unavailable\n')]
 
-/** Serves the request if the table has a route for it. The server needs `namedRoutes`. */
+/** Routes that serve a request if the table has a route for it. The Caddy server that uses them must also get `namedRoutes`. */
 export function lookupRoutes(scheme: SiteRoute['scheme']): readonly CaddyRoute[] {
   const at = (host: string): CaddyRoute => ({ match: [entryIn(`hosts/${scheme}/${host}`, 1)], handle: [READ_ENTRY] })
   return [...withHost(scheme, [at(NAME), at(WILDCARD)]), at('+')]
@@ -80,7 +82,7 @@ export function namedRoutes({ chains }: Lookup): object {
   }
 }
 
-/** Fast path for a host whose only rule uses this chain: runs the chain without parsing the entry's fields. */
+/** A fast path for a host whose only rule uses this handler chain (chains.ts): runs the chain without parsing the table entry's fields. */
 function shortCut(chain: Chain): CaddyRoute {
   const start = onlyEntryStart(chain)
   return {
@@ -95,18 +97,26 @@ function shortCut(chain: Chain): CaddyRoute {
   }
 }
 
-/** Whether the site's certificate must also be in the configuration, because it may serve a name that matches ODD_NAME. */
+/**
+ * Whether the site may serve a name that matches ODD_NAME. Its certificate must then be in Caddy's configuration as well as in the table.
+ */
 export function hasOddNames({ host }: Site): boolean {
   return host.startsWith('*') || new RegExp(ODD_NAME).test(host)
 }
 
-/** The second policy wants a tag that no certificate has, so certificates in the configuration never hide those in the table. */
+/**
+ * TLS policies. Names that match ODD_NAME use the certificates in Caddy's configuration. For all other names, the second policy demands a
+ * tag that no certificate has, so that Caddy always takes their certificate from the table.
+ */
 export const CONNECTION_POLICIES: readonly object[] = [
   { match: { sni_regexp: { pattern: `(?i)${ODD_NAME}` } } },
   { certificate_selection: { any_tag: ['none'] } },
 ]
 
-/** Caddy asks its own `certificateServer` in each handshake. The permission check always fails, so it never orders a certificate. */
+/**
+ * Makes Caddy ask `certificateServer` for the certificate in each TLS handshake. The permission check for on-demand certificates always
+ * fails, so Caddy never orders a certificate itself.
+ */
 export function certificateAutomation({ secret }: Lookup): object {
   return {
     policies: [{ get_certificate: [{ via: 'http', url: `http://${CERTIFICATE_SERVER}/${secret}` }] }],
@@ -130,9 +140,12 @@ export function certificateServer({ secret }: Lookup): object {
   return { listen: [CERTIFICATE_SERVER], protocols: ['h1'], automatic_https: { disable: true }, routes }
 }
 
-/** Sets NAME and WILDCARD from the host, in lower case and without a trailing dot. Each call needs its own `group`. */
+/**
+ * Runs `routes` with the placeholders NAME and WILDCARD set from the request's host, in lower case and without a trailing dot.
+ * @param group the name of a Caddy route group; each call needs a different one
+ */
 function withHost(group: string, routes: readonly CaddyRoute[]): readonly CaddyRoute[] {
-  // Caddy offers lower case only for the single DNS labels of a host. Labels that the host does not have are empty.
+  // Caddy converts only a host's single DNS labels to lower case, so the host is put together from them. Missing labels are empty.
   const labels = Array.from({ length: MAX_LABELS + 1 }, (_, at) => `{http.request.host.labels.${MAX_LABELS - at}}`)
   const tidy = when({ header_regexp: { Host: { name: 'host', pattern: TIDY_HOST } } }, routes)
   const untidy = when({ header_regexp: { Host: { pattern: VALID_HOST } } }, [
@@ -146,13 +159,19 @@ function withHost(group: string, routes: readonly CaddyRoute[]): readonly CaddyR
   return [tidy, untidy].map((route) => ({ ...route, group }))
 }
 
-/** Matches the entry in a folder. `first_exist_fallback` accepts a listed name even if the worker has just replaced the file. */
+/**
+ * A matcher that finds the table entry in a folder. With `first_exist_fallback`, Caddy accepts the file name that it has listed, even if
+ * the worker has replaced the file since.
+ */
 function entryIn(folder: string, levels: number): object {
   const try_files = [Array(levels).fill('*').join('/')]
   return { file: { root: `${TABLE_FOLDER}/${folder}`, try_files, try_policy: 'first_exist_fallback' } }
 }
 
-/** Runs the chain with this id. The chains form a search tree, since comparing ids costs far less than setting up routes. */
+/**
+ * Routes that run the handler chain whose id is in the placeholder `id`. They form a search tree, because comparing ids costs Caddy far
+ * less than setting up routes.
+ */
 function chainRoutes(chains: readonly Chain[], id: string): readonly CaddyRoute[] {
   const passed = { handle: [{ handler: 'vars', passed: id }] }
   const size = Math.max(1, Math.ceil(chains.length / CHAINS_IN_LIST))

@@ -1,4 +1,4 @@
-// The steps in which Caddy asks another server: forward auth, and error pages.
+// The steps of a route in which Caddy sends a request to a server other than the route's tasks: forward auth, and error pages.
 
 import { quoted } from '../../api/routes/go-regex.ts'
 import type { Peer, Step } from '../../api/routes/route.ts'
@@ -9,7 +9,10 @@ import type { CaddyRoute } from './caddy-routes.ts'
 
 type ForwardAuth = Extract<Step, { kind: 'forward-auth' }>
 
-/** Headers that are not passed on to the other server. Authelia would trust X-Original-Url more than the X-Forwarded headers. */
+/**
+ * Headers that are not passed on to an auth server or error page server. X-Original-* is among them, because the auth server Authelia would
+ * trust a client's X-Original-Url more than the proxy's X-Forwarded headers.
+ */
 const NOT_FOR_PEERS: readonly string[] = ['Connection', 'Upgrade', 'Expect', 'X-Original-*', 'X_*']
 const NOTHING = { handler: 'vars' } as const
 const ORIGIN = `${SCHEME}%3A%2F%2F{http.request.hostport}`
@@ -45,7 +48,7 @@ function admission({ copied, cookies }: ForwardAuth): readonly CaddyRoute[] {
     const value = `{http.reverse_proxy.header.${name}}`
     return { match: [{ not: [{ vars: { [value]: [''] } }] }], handle: [setInRequest(name, value)] }
   }
-  // Blanks all other cookies: Caddy cannot remove one of several Set-Cookie headers, but a client ignores an empty one.
+  // Blanks every Set-Cookie header that is not for one of `cookies`. Caddy cannot remove just one of them, but clients ignore empty ones.
   const named = [{ search_regexp: `^(?:((?:${cookies?.map(quoted).join('|')})=.*)|.*)$`, replace: '$1' }]
   const passCookies = [
     { handler: 'copy_response_headers', include: ['Set-Cookie'] },

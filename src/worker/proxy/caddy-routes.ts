@@ -1,6 +1,6 @@
-// The building blocks of Caddy's routes (https://caddyserver.com/docs/json/apps/http/servers/routes/). Caddy replaces
-// {placeholders} in most strings, also with files and environment variables. Values from labels contain no braces (see
-// route-values.ts), and `page` neutralizes those of a maintenance page.
+// The building blocks of Caddy's routes (https://caddyserver.com/docs/json/apps/http/servers/routes/). Caddy replaces {placeholders} in
+// most strings, and a placeholder can read files and environment variables. So user text must not contain any: values from labels have no
+// braces (see route-values.ts), and `page` escapes the braces in a maintenance page.
 
 export interface CaddyRoute {
   readonly match?: readonly object[]
@@ -9,7 +9,7 @@ export interface CaddyRoute {
   readonly group?: string
 }
 
-/** Caddy 2.6 cannot keep WebSockets across a reload, and cannot send the PROXY protocol. */
+/** The version of Caddy that a configuration is written for. 2.6 cannot keep WebSockets across a reload, nor send the PROXY protocol. */
 export type Dialect = 'current' | '2.6'
 
 export function answer(status: number, body: string, type = 'text/plain'): object {
@@ -27,8 +27,8 @@ export function redirect(location: string, permanent: boolean): object {
 }
 
 /**
- * Runs `handle` if `source` matches `regex`. The placeholder {swarmctl.NAME} then has `output`, with the groups filled in.
- * @param unless results that count as no match
+ * Runs `handle` if `source` matches `regex`. The placeholder {swarmctl.<name>} then holds `output`, with the regex's groups filled in.
+ * @param unless values of that placeholder that count as no match
  */
 export function whenMatches(
   name: string,
@@ -46,7 +46,10 @@ export function whenMatches(
   ]
 }
 
-/** Caddy replaces placeholders once, so a brace that comes out of a placeholder stays text. */
+/**
+ * Handlers that answer 503 with this HTML. Braces and backslashes in it are written as placeholders: Caddy replaces placeholders only once,
+ * so the characters that come out of them stay plain text.
+ */
 export function page(html: string): readonly object[] {
   const body = html.replace(/[{\\]/g, (sign) => (sign === '{' ? '{http.vars.brace}' : '{http.vars.backslash}'))
   return [{ handler: 'vars', brace: '{', backslash: '\\' }, answer(503, body, 'text/html')]

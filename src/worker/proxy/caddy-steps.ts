@@ -17,7 +17,10 @@ export const NO_DOT_SEGMENTS: readonly CaddyRoute[] = whenMatches(
   [answer(400, 'Bad Request\n')],
 )
 
-/** Caddy matches a path after it has decoded and cleaned it, but rewrites the path as the client wrote it. */
+/**
+ * Matches a slash in any spelling: escaped, repeated, or with `.` segments. Caddy matches a path after it has decoded and cleaned it, but
+ * rewrites the path as the client wrote it.
+ */
 const SLASHES = String.raw`(?:/|%2f)(?:(?:\.|%2e)?(?:/|%2f))*`
 const SEGMENT = '(?:[^/%]|%[^2].|%2[^f])+'
 
@@ -85,7 +88,7 @@ export function stepRoutes(step: Step, index: number, dialect: Dialect): readonl
   }
 }
 
-/** The second route is for a prefix that ends within a segment, as `/api` does in `/api2`. */
+/** Two routes that remove `prefix` from the path. The second is for a prefix that ends within a segment, as `/api` does in `/api2`. */
 function stripRoutes(prefix: string, group: string): readonly CaddyRoute[] {
   const segments = prefix.split('/').slice(1)
   const first = (count: number): string => `(?i)^${`${SLASHES}${SEGMENT}`.repeat(Math.max(count, 0))}`

@@ -15,7 +15,10 @@ export function hasCookieOf(backend: Backend): object {
   return { header_regexp: { Cookie: { pattern: String.raw`\b\Q${cookieOf(backend)}\E=` } } }
 }
 
-/** Renames the cookie of version 0.2.0, which all services shared. Its value is valid only for the service that set it. */
+/**
+ * Version 0.2.0 used one sticky cookie for all services. This renames that cookie in a request to the service's own cookie name, if the
+ * request lacks that one. The old value selects a task only in the service that has set it.
+ */
 export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
   if (backend.sticky !== STICKY_COOKIE) return []
   const rename = { search_regexp: String.raw`\b${STICKY_COOKIE}=`, replace: `${cookieOf(backend)}=` }

@@ -1,5 +1,6 @@
-// Splits a route's handlers into a "chain" (a template in Caddy's configuration) and its values, which are stored in the table
-// (table-files.ts). Routes that differ only in their values share a chain, so they can be added and removed without a reload.
+// Splits a route's handlers into a "chain", which is a template in Caddy's configuration, and the values for that template, which are
+// stored in the lookup table (table-files.ts). Routes that differ only in their values share a chain, so they can be added and removed
+// without a reload of Caddy.
 
 import { createHash } from 'node:crypto'
 import type { CaddyRoute } from './caddy-routes.ts'
@@ -26,14 +27,14 @@ const OPEN_PLACES: readonly RegExp[] = [
   /^vars\.(?!handler$)/,
   /^map\.source$/,
 ]
-/** Caddy turns these patterns to lower case when it loads them. */
+/** The places of path matchers. Caddy turns their patterns to lower case when it loads them, so `chainOf` does the same for the table. */
 const PATH_MATCHER = /^match(?:\.not)*\.path$/
 const PLACEHOLDER = /(\{[^{}]*\})/
 /** Characters that cannot be stored in the table: a file name cannot hold them, or Caddy would read them as an escape or placeholder. */
 const UNFIT = /[^ -~]|[{|}\\]/
 const MAX_VALUES_LENGTH = 1_500
 
-/** Values that do not fit into the table stay in the chain. */
+/** Splits the handlers into a chain and its values. A value that cannot be stored in the table stays in the chain as literal text. */
 export function chainOf(handlers: readonly CaddyRoute[]): ChainAndValues {
   let values = ''
   const numbers = new Map<string, number>()
@@ -65,12 +66,12 @@ export function chainOf(handlers: readonly CaddyRoute[]): ChainAndValues {
   return { chain: { id: hashOf(JSON.stringify(routes)), routes }, values }
 }
 
-/** A handler that gives the next chain its values. */
+/** A handler that puts the values into the request variable from which the next chain reads them. */
 export function withValues(values: string): object {
   return { handler: 'vars', values }
 }
 
-/** 96 bits, so that nobody can craft labels whose hash collides with the rules of another service. */
+/** The hash has 96 bits, so that nobody can craft route labels whose hash collides with that of another service's routes. */
 export function hashOf(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 24)
 }

@@ -6,7 +6,7 @@ import { type Step, UNAVAILABLE } from '../../api/routes/route.ts'
 
 const PLAIN: Backend = { serviceId: 'service', service: 'name', port: 80 }
 const H2C: Backend = { ...PLAIN, protocol: 'h2c' }
-/** the default of a route from Traefik's labels */
+/** Routes that come from Traefik's labels are uncompressed by default. */
 const UNCOMPRESSED: Backend = { ...PLAIN, compress: false }
 
 const HSTS: Step = { kind: 'headers', request: [], response: [{ name: 'Strict-Transport-Security', value: 'value' }] }
@@ -14,7 +14,7 @@ const ADD: Step = { kind: 'add-prefix', prefix: '/path' }
 const strip = (depth: number): Step => ({ kind: 'strip-prefix', prefixes: ['/path'.repeat(depth)] })
 const PREFIXES: readonly (readonly Step[])[] = [[], [strip(1)], [strip(2)], [strip(3)], [ADD], [strip(1), ADD]]
 const redirect = (host: string, permanent: boolean): Step => ({ kind: 'redirect', scheme: 'https', host, permanent })
-/** These redirects let HTTPS requests pass, so the steps after them are part of the chain. */
+/** Redirects to HTTPS on the same host. They let requests pass that already use HTTPS, so the steps after them remain part of the chain. */
 const TO_HTTPS: readonly Step[] = [redirect('', true), redirect('', false)]
 
 const route = (steps: readonly Step[], backend: Backend, canaryPort?: number): SiteRoute => ({

@@ -10,13 +10,16 @@ import { formatTime } from '../../lib/time/clock.ts'
 export interface RouteTotals {
   readonly route: string
   readonly service: string
-  /** by the first digit of the status */
+  /** the number of requests, by the first digit of their status */
   readonly requests: ReadonlyMap<number, number>
   readonly lastError: number
   readonly silence: Silence
 }
 
-/** Detects a route that hangs. Clients also abandon requests on working routes, so only a series without any response counts. */
+/**
+ * Counts that reveal a route that hangs. Clients also abandon requests on working routes, so only requests that are abandoned in a row,
+ * with no response in between, count.
+ */
 export interface Silence {
   /** how often the service has answered */
   readonly answers: number
@@ -27,14 +30,23 @@ export interface Silence {
 export const ROUTE_LOOK_MS = 10_000
 /** A route is evaluated over its last minute. With little traffic, the window extends to its last 50 requests, up to `maxMs`. */
 const WINDOW = { ms: 60_000, requests: 50, maxMs: 15 * 60_000 } as const
-/** Thresholds for a failing route. Five periods span more than 30 s. Fewer errors are enough if no request succeeded between them. */
+/**
+ * A route is failing if this share of its requests fails, with this many errors in this many periods (calls of `observe`). Five periods
+ * span more than 30 s. Fewer errors are enough if no request has succeeded between them.
+ */
 const FAILING = { share: 0.2, errors: 10, periods: 5 } as const
-/** A route has recovered after this time without a bad period, if its former error rate would have caused this many errors. */
+/**
+ * A failing route has recovered when it has had no period with many errors for `ms`, and has served so many requests since that its former
+ * error rate would have caused `errors` errors.
+ */
 const RECOVERY = { errors: 5, ms: 2 * ROUTE_LOOK_MS } as const
-/** A report expires this long after the last bad period: without requests, it is unknown whether the route still fails. */
+/** A failing route is no longer reported this long after its last period with many errors. Without requests, its state is unknown. */
 const SILENCE_MS = 5 * 60_000
 const NEWS_PERCENT = 20
-/** A request that is abandoned in this range counts as a hang. Earlier, the user just left; later, it may have been a long poll. */
+/**
+ * A request counts as hanging if its client abandons it after a time in this range. Earlier, the user has simply left; later, the request
+ * may have been a long poll.
+ */
 const GIVE_UP_MS = { least: 900, most: 20_000 } as const
 
 /** The requests between two calls of `observe`. */
@@ -46,7 +58,7 @@ interface Period {
 
 interface Track {
   readonly total: Omit<Period, 'atMs'>
-  /** oldest first; only those with requests */
+  /** the recent periods that had requests, oldest first */
   readonly periods: readonly Period[]
   readonly failing?: { readonly report: FailingRoute; readonly badMs: number; readonly goodSince: number }
 }
@@ -58,7 +70,10 @@ export class FailingRoutes {
     return [...this.#tracks.values()].flatMap(({ failing }) => failing?.report ?? []).slice(0, LIMITS.failingRoutes)
   }
 
-  /** Call this every ROUTE_LOOK_MS. @param nowMs monotonic */
+  /**
+   * Evaluates the counts of all routes. Call this every ROUTE_LOOK_MS.
+   * @param nowMs the time on the monotonic clock
+   */
   observe(all: readonly RouteTotals[], nowMs: number, wallMs: number): void {
     const next = new Map<string, Track>()
     for (const counts of all.filter(({ service }) => service !== '')) {
@@ -66,7 +81,7 @@ export class FailingRoutes {
       next.set(key, nextTrack(this.#tracks.get(key), counts, nowMs, wallMs))
       const { answers, givenUp } = counts.silence
       if (givenUp === 0) continue
-      // Abandoned requests are tracked as errors under a separate key, which changes with each response.
+      // Abandoned requests are tracked as errors under a separate key. The key changes with each response, which restarts their count.
       const series = `${key} ${answers}`
       const asErrors = { ...counts, requests: new Map([[5, givenUp]]), lastError: CLIENT_LEFT }
       next.set(series, nextTrack(this.#tracks.get(series), asErrors, nowMs, wallMs))
@@ -75,7 +90,7 @@ export class FailingRoutes {
   }
 }
 
-/** @param isForwarded false: the proxy has not asked a task, as for a redirect */
+/** Updates a route's `Silence` with one request. `isForwarded` is false if the proxy has answered without a task, as for a redirect. */
 export function silenceAfter(
   before: Silence,
   request: { readonly status: number; readonly durationMs: number; readonly isForwarded: boolean },

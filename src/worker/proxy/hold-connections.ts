@@ -18,7 +18,7 @@ export interface HoldOptions {
 
 const NAME = 'inet swarmctl_reload'
 const TABLE = `table ${NAME}`
-/** The elements expire, so the ports open again even if swarmd dies in a reload. */
+/** The nftables script that drops new connections. The ports in its set expire, so they open again even if swarmd dies during a reload. */
 const HOLD = `${TABLE}; delete ${TABLE}; ${TABLE} {
   set ports { type inet_service; timeout 5s; elements = { 80, 443 }; }
   chain input { type filter hook input priority filter; tcp flags & (syn | ack) == syn tcp dport @ports counter drop; }
@@ -33,7 +33,10 @@ const CLIENTS: readonly string[] = [
   '( sport = :80 or sport = :443 )',
 ]
 
-/** The elements are renewed, since a reload on a busy node can outlast them. Renewal is limited, in case Caddy hangs. */
+/**
+ * The block is renewed at this interval, because a reload on a busy node can outlast it. Renewal ends after RENEW_FOR_MS,
+ * in case Caddy hangs.
+ */
 const RENEW_EVERY_MS = 1_500
 const RENEW_FOR_MS = 15_000
 /** Time for connected clients to finish their handshake and send a request. */
@@ -41,7 +44,7 @@ const SETTLE_MS = 500
 /** Time for blocked clients to connect before the next reload. */
 const REOPEN_MS = 1_200
 
-/** Runs `reload` even if the connections cannot be blocked. */
+/** Blocks new connections while `reload` runs. If blocking fails, `reload` runs anyway. */
 export async function holdConnections(
   { sandbox, clock, log, signal }: HoldOptions,
   reload: () => Promise<void>,

@@ -1,6 +1,6 @@
 // Protects the end of slow HTTP/2 downloads during a reload. Caddy closes an old connection a second after its last write, when megabytes
 // may still wait in the kernel. The client's next frame would make the kernel reset the connection and discard them. So these rules drop
-// data that a client sends to such a closed socket. Its acknowledgements still pass.
+// data that a client sends to such a closed socket. The client's acknowledgements still pass.
 
 const TABLE = 'inet swarmctl_linger'
 const FAMILIES = [
@@ -9,7 +9,8 @@ const FAMILIES = [
 ] as const
 
 /**
- * An nftables script for the proxy's network namespace. It keeps the connections of earlier reloads.
+ * Returns an nftables script that protects these connections, for the proxy's network namespace. Connections that were protected at earlier
+ * reloads stay protected.
  * @param connections the output of `ss -Htn`
  */
 export function lingerRules(connections: string): string {
@@ -22,7 +23,8 @@ export function lingerRules(connections: string): string {
       add rule ${TABLE} input tcp flags & psh == psh tcp dport @shows_owner ${client} @${set} drop
       ${peers.length > 0 ? `add element ${TABLE} ${set} { ${peers.join(', ')} }` : ''}`
   })
-  // A closed socket is recognised by having no owner. Nothing is dropped until `skuid` has been seen to work for an open socket.
+  // The rules recognise a closed socket by its having no owner (`skuid`). To be safe, they drop nothing on a port until `skuid` has shown
+  // an owner for an open socket there.
   return `add table ${TABLE}
     add set ${TABLE} shows_owner { type inet_service; flags dynamic; }
     add chain ${TABLE} input { type filter hook input priority filter; }

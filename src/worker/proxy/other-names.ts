@@ -6,12 +6,18 @@ import type { KeyPair, Site } from '../../api/http/site.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
-/** Limit of names, since the table holds a copy of the certificate for each. Public CAs put at most this many into a certificate. */
+/**
+ * Only this many names of a certificate are used, because the table holds a copy of the certificate for each name. Public CAs put at most
+ * this many names into a certificate.
+ */
 const MAX_NAMES = 250
 
 const sitesOfPairs = new WeakMap<KeyPair, readonly Site[]>()
 
-/** Returns the same Site object for a name as long as its certificate is unchanged. */
+/**
+ * Returns a site without routes for each name in the sites' certificates that has no site with a certificate yet. A name gets the same Site
+ * object as long as its certificate is unchanged.
+ */
 export function otherNames(sites: readonly Site[]): readonly Site[] {
   const secure = sites.filter(({ certificate }) => certificate).sort((a, b) => compareText(a.host, b.host))
   const others = new Map<string, Site>()

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { matchesWeakHash } from '../../lib/crypto/weak-password.ts'
 import { PASSWORD_SOCKET, USERS_HEADER } from './caddy-basic-auth.ts'
 
-/** Hashing takes longer for longer passwords. htpasswd has the same limit. */
+/** Longer passwords are refused, because hashing time grows with their length. htpasswd has the same limit. */
 const MAX_PASSWORD = 255
 const MAX_HEADER = 2 ** 21
 
@@ -23,8 +23,8 @@ export class PasswordSockets {
       // Send no body, not even an empty chunked one: Caddy would hold one of its few connections until the client's request ends.
       response.writeHead(user ? 204 : 401, user ? { [USERS_HEADER]: user } : { 'Content-Length': 0 }).end()
     }).unref()
-    // The container can write to the folder, so the socket is created and given its mode outside, and then moved in. The descriptor's path
-    // in /proc stays within the length limit of socket paths.
+    // The container can write to the folder, so the socket is created and given its mode in the parent folder, and only then moved in. It
+    // is addressed through a descriptor's path in /proc, to stay within the length limit of socket paths.
     const outside = await open(dirname(folder))
     try {
       const path = `/proc/self/fd/${outside.fd}/${PASSWORD_SOCKET}`

@@ -1,5 +1,5 @@
-// Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node has two proxies while the proxy is
-// updated. Without the leader or the worker, a proxy keeps its last configuration.
+// Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node runs two proxies during an update of
+// the proxy's service. Without the leader or the worker, a proxy keeps its last configuration.
 
 import { DEFAULT_PROXY_SETTINGS, hasFront } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
@@ -15,7 +15,7 @@ import { type Frame, ProxyLoader } from './proxy-loader.ts'
 export interface ProxyKeeperOptions {
   /** ids of the proxy's tasks whose containers run here and need not stop */
   readonly running: () => readonly string[]
-  /** undefined if the executor runs no real containers */
+  /** Returns the access to a proxy's container; undefined if the executor runs no real containers. */
   readonly access: (taskId: string) => ProxyAccess | undefined
   readonly onReport: () => void
   readonly clock: Clock
@@ -24,9 +24,9 @@ export interface ProxyKeeperOptions {
 
 interface ProxyState {
   readonly loader: ProxyLoader | undefined
-  /** the last revision that Caddy has accepted or refused */
+  /** the last value of `#revision` whose configuration Caddy has accepted or refused */
   revision: number
-  /** undefined before Caddy has accepted a configuration */
+  /** the thumbprint of the ACME account's key in Caddy's configuration; undefined until Caddy has accepted a configuration */
   thumbprint: string | undefined
   problem: string
 }
@@ -42,7 +42,7 @@ export class ProxyKeeper {
   /** a snapshot of `#sites` after the last complete change */
   #whole: readonly Site[] = []
   #frame: Frame = { thumbprint: '', settings: DEFAULT_PROXY_SETTINGS }
-  /** false before the first sites, and between the messages of one change */
+  /** Whether `#sites` is complete. False until the first sites have arrived, and between the messages of one change. */
   #isWhole = false
   #revision = 0
   #changed = new AbortController()
@@ -56,7 +56,7 @@ export class ProxyKeeper {
     return this.#report
   }
 
-  /** The same array until the sites change. */
+  /** The current sites. Returns the same array until they change, so callers can compare by identity. */
   get sites(): readonly Site[] {
     return this.#whole
   }

@@ -18,7 +18,7 @@ export interface Frame {
   readonly settings: ProxySettings
 }
 
-/** In the forms other than `table`, all sites are in Caddy's configuration. */
+/** How a proxy gets its sites: from the lookup table, or else as part of its configuration, written for a certain version of Caddy. */
 type Form = 'table' | Dialect
 
 interface Loaded {
@@ -28,7 +28,10 @@ interface Loaded {
   readonly chains: readonly Chain[]
 }
 
-/** The form to fall back to after a refusal. The admin API does not show Caddy's version, so the error text has to reveal it. */
+/**
+ * For each form, the older form to try if Caddy refuses the configuration with an error that matches `refusal`. The admin API does not show
+ * Caddy's version, so only the error text reveals that Caddy is too old.
+ */
 const OLDER: Partial<Record<Form, { readonly refusal: RegExp; readonly form: Form }>> = {
   table: { refusal: /unknown (?:field|module|try policy)|module not registered/, form: 'current' },
   current: {
@@ -53,12 +56,12 @@ export class ProxyLoader {
     return this.#loaded?.form === '2.6' ? '2.6' : 'current'
   }
 
-  /** Only a proxy with the table writes an access log. */
+  /** Whether the proxy runs without the lookup table. Such a proxy writes no access log. */
   get lacksTable(): boolean {
     return this.#loaded !== undefined && this.#loaded.form !== 'table'
   }
 
-  /** Changes nothing if Caddy refuses. One call at a time. */
+  /** Makes the proxy serve these sites. If Caddy refuses the configuration, nothing changes. Calls must not overlap. */
   async apply(sites: readonly Site[], frame: Frame, signal: AbortSignal): Promise<void> {
     this.#loaded ??= await this.#recall(signal)
     await this.#applyAs(this.#loaded.form, sites, frame, signal)
@@ -95,7 +98,7 @@ export class ProxyLoader {
   async #load(loaded: Loaded, config: object, signal: AbortSignal): Promise<void> {
     const note = JSON.stringify(loaded)
     const before = this.#loaded
-    // Unknown until Caddy answers: it may load the configuration even if its answer is lost.
+    // Caddy's configuration is unknown until it answers: it may load the new one even if its answer is lost.
     this.#loaded = undefined
     try {
       await this.#access.load(JSON.stringify({ '@id': hashOf(note), ...config }), signal)
@@ -107,7 +110,7 @@ export class ProxyLoader {
     this.#loaded = loaded
   }
 
-  /** Finds out what an earlier process has loaded: reads its note, and checks that Caddy still has that configuration. */
+  /** Finds out what an earlier swarmd has loaded into Caddy: reads the stored note, and checks that Caddy still has that configuration. */
   async #recall(signal: AbortSignal): Promise<Loaded> {
     const { note, secret } = this.#access.folder
     const id = await this.#access.loadedId(signal)

@@ -1,4 +1,5 @@
-// Counts the requests of this node's proxies from their access logs, for metrics and `status`. Caddy's metrics lack routes.
+// Counts the requests of this node's proxies from their access logs, for metrics and `swarmctl status`. Caddy's own metrics cannot be used,
+// because they do not distinguish routes.
 
 import type { Site } from '../../api/http/site.ts'
 import type { NodeDescription } from '../../api/spec.ts'
@@ -13,19 +14,19 @@ import { RollingLog } from './rolling-log.ts'
 export interface RequestCounterOptions {
   /** ids of the proxy's tasks that have a running container here */
   readonly running: () => readonly string[]
-  /** undefined if the task has no access log */
+  /** Returns the folder with the access log of a proxy's task; undefined if the task has no access log. */
   readonly folderOf: (taskId: string) => Promise<string | undefined>
-  /** the same array until the sites change */
+  /** Returns the current sites, as the same array until they change. */
   readonly sites: () => readonly Site[]
   readonly clock: Clock
   readonly log: Log
 }
 
 export interface RouteCounts {
-  /** Both are empty for the requests without a route. */
+  /** `route` and `service` are both empty for the requests that have matched no route. */
   readonly route: string
   readonly service: string
-  /** by the first digit of the status */
+  /** the number of requests, by the first digit of their status */
   readonly requests: Map<number, number>
   readonly durations: Histogram
   /** the status of the last 5xx answer; 0 without one */
@@ -34,7 +35,7 @@ export interface RouteCounts {
 }
 
 const POLL_MS = 1_000
-/** The duration of a WebSocket says nothing about latency. */
+/** The status that opens a WebSocket. The duration of such a request is not recorded, because it says nothing about latency. */
 const SWITCHED = 101
 
 export class RequestCounter {

@@ -18,14 +18,14 @@ interface Position {
   readonly handle: FileHandle
   readonly inode: number
   offset: number
-  /** the beginning of a line */
+  /** the beginning of a line whose end has not been read yet */
   rest: Buffer
 }
 
 const CHUNK_BYTES = 256 * 1024
 /** Pause after each full chunk, so that a reader uses a bounded share of swarmd's time, whatever the proxy's load. */
 const PAUSE_MS = 15
-/** A request's header has at most 1 MiB, which JSON can make six times as long. */
+/** The longest line that is read. A request's header has at most 1 MiB, and escaping it in JSON can make it six times as long. */
 const MAX_LINE_BYTES = 8 * 1024 * 1024
 const NEWLINE = 0x0a
 
@@ -46,7 +46,7 @@ export class RollingLog {
     if (old && !(await this.#enter(old, old.sizeBytes))) await this.skipUntil(wallMs)
   }
 
-  /** Yields the lines since the last call, up to the current end. A reader that is too slow loses the deleted files. */
+  /** Yields the lines that were written since the last call. If Caddy has deleted a rotated file meanwhile, its lines are missed. */
   async *read(signal: AbortSignal): AsyncIterable<readonly string[]> {
     const last = (await this.#files()).at(-1)
     while (last && !signal.aborted) {
@@ -91,7 +91,7 @@ export class RollingLog {
     return true
   }
 
-  /** Oldest first. Lists again if Caddy has rotated the log meanwhile, because the list would then lack a file. */
+  /** Lists the log files, oldest first. Starts again if Caddy rotates the log during the listing, because the list would lack a file. */
   async #files(): Promise<readonly LogFile[]> {
     const names = async (): Promise<readonly string[]> =>
       ((await readdir(this.#folder).catch(unlessMissing)) ?? []).filter((name) => /^access.*\.log$/.test(name)).sort()

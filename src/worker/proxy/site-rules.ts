@@ -7,7 +7,7 @@ import { routeHandlers } from './caddy-handlers.ts'
 import { type CaddyRoute, type Dialect, redirect } from './caddy-routes.ts'
 
 export interface Rule extends Pick<SiteRoute, 'path' | 'match'> {
-  /** If these do not respond, the next rule gets the request. */
+  /** If these handlers send no response, the next rule gets the request. */
   readonly handlers: readonly CaddyRoute[]
 }
 
@@ -17,10 +17,10 @@ export interface SiteRules {
   readonly refusesDots: boolean
 }
 
-/** A rule matches its path, and its path with this suffix. */
+/** By kind of match, a suffix for Caddy's path matcher. A rule matches both its path as it is and its path with this suffix. */
 export const PATH_ENDS = { exact: '', prefix: '*', folder: '/*' } as const
 
-/** On port 80, an https route redirects, unless its path also has an http route. */
+/** The rules of a site for one scheme. For http, an https route becomes a redirect to HTTPS, unless its path also has an http route. */
 export function siteRules(site: Site, scheme: SiteRoute['scheme'], dialect: Dialect): SiteRules {
   const { routes } = dialect === '2.6' ? olderSite(site) : site
   const keyOf = ({ match, path, when }: SiteRoute): string => `${match} ${path} ${JSON.stringify(when)}`

@@ -16,24 +16,29 @@ import { type Chain, chainOf, hashOf } from './chains.ts'
 import { PATH_ENDS, type Rule, siteRules } from './site-rules.ts'
 
 export interface TableFiles {
-  /** contents by path; an entry comes after those to which it links */
+  /** the content of each file, by path; an entry comes after the entries that it links to, so that they are written first */
   readonly files: ReadonlyMap<string, string>
   readonly chains: readonly Chain[]
 }
 
-/** The fields of an entry, between `|`. The values of its chain follow. */
+/** The fields of an entry, in the order in which they are joined with `|`. The values for the entry's chain follow them. */
 export const ENTRY_FIELDS = ['dots', 'path', 'end', 'chain', 'yes', 'no'] as const
-/** Each name begins with this, so that none is empty or `..`. */
+/** Each file or folder name of an entry begins with this mark, so that no name is empty or `..`. */
 export const NAME_MARK = '+'
-/** stands for a slash in a name */
+/** replaces each slash of an entry, because a file name cannot contain one */
 export const SLASH_MARK = '\\'
-/** Possible folder depths of a linked entry. Each level slows a lookup. The largest fits the longest path with the most values. */
+/**
+ * The possible numbers of nested names over which an entry in `links/` is spread. Each level slows a lookup down. The largest number is
+ * enough for the longest path with the most values.
+ */
 export const LINK_LEVELS: readonly number[] = [1, 2, 8]
 
 type Entry = Readonly<Partial<Record<(typeof ENTRY_FIELDS)[number] | 'values', string>>>
 
 const NAME_LENGTH = 254
-/** Above this number of routes, entries that only test a prefix save more lookups than they cost. */
+/**
+ * With more rules than this, the rules are split by an extra entry that only tests a path prefix. It then saves more lookups than it costs.
+ */
 const SHORT_LIST = 6
 
 export function tableFiles(site: Site, dialect: Dialect): TableFiles {
@@ -58,7 +63,9 @@ export function tableFiles(site: Site, dialect: Dialect): TableFiles {
       return { path, end: path === '' ? '*' : PATH_ENDS[match], chain: chain.id, yes: next, no: next, values }
     }, undefined)
 
-  /** Each request that gets here has a path that begins with `known`. */
+  /**
+   * Builds a search tree of entries for the rules, and returns its root. All requests that reach it have a path that begins with `known`.
+   */
   const tree = (rules: readonly Rule[], known: string): Entry | undefined => {
     const prefix = rules.length > SHORT_LIST && commonestPrefix(rules, known)
     if (!prefix) return list(rules)
@@ -84,7 +91,7 @@ export function tableFiles(site: Site, dialect: Dialect): TableFiles {
   return { files, chains }
 }
 
-/** The start of the entry of a host whose only rule uses this chain and matches every path. The values follow. */
+/** The text with which a host's entry begins if its only rule uses this chain and matches every path. The chain's values follow it. */
 export function onlyEntryStart(chain: Chain): string {
   return entryText({ end: '*', chain: chain.id })
 }
@@ -105,7 +112,10 @@ function namesOf(text: string, levels: number): string {
   ).join('/')
 }
 
-/** The common beginning of the largest group of paths that have the same character after `known`; empty if no two do. */
+/**
+ * Groups the rules' paths by their first character after `known`, and returns the common prefix of the largest group. Empty
+ * if no group has two paths.
+ */
 function commonestPrefix(rules: readonly Rule[], known: string): string {
   const paths = rules.map(({ path }) => path).filter((path) => path.length > known.length)
   const groups = [...groupBy(paths.sort(), (path) => path[known.length]).values()]

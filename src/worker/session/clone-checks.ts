@@ -23,7 +23,10 @@ export interface CloneCheckOptions {
   readonly clock: Clock
 }
 
-/** Timeout of each check. It delays a manager's start if its last address is silent, or if it reaches no other manager. */
+/**
+ * Timeout of each check for a clone. A manager's start is delayed by this if nothing answers at its own stored address, or
+ * if it reaches no other manager.
+ */
 const SILENCE_MS = 1_000
 const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>(['redirect'])
 
@@ -35,8 +38,9 @@ export function cloneError(nodeId: string): CodedError {
 }
 
 /**
- * Call this before the node's manager listens: two members with one id would break Raft's guarantees, and the clone of a sole manager meets
- * no leader that could refuse it. Dials this node's own stored address, and the address that another manager has for it.
+ * Checks that no other machine runs as this manager, by dialing this node's own stored address and the address that another manager has for
+ * it. Call this before the node's manager listens: two members with one id would break Raft's guarantees, and if the cluster has only one
+ * manager, there is no other leader that could refuse its clone.
  * @throws {CodedError} NODE_CLONED
  */
 export async function requireNoOtherSelf(options: CloneCheckOptions, signal: AbortSignal): Promise<void> {
@@ -64,7 +68,7 @@ export async function reportClone(options: CloneCheckOptions, address: string, s
   while (!signal.aborted) await Promise.all([...managers.map(tell), sleep(clock, CLONE_REPORT_MS, signal)])
 }
 
-/** The dial succeeds only if the other side has this node's certificate. */
+/** Whether a machine with this node's identity answers at the address. The dial succeeds only if it has this node's certificate. */
 async function answersAt(
   manager: ManagerAddress | undefined,
   { dialer }: CloneCheckOptions,
@@ -114,7 +118,7 @@ async function managersFrom(connection: Connection): Promise<readonly ManagerAdd
   return (readFrame(bytes, KINDS) as Extract<ManagerMessage, { kind: 'redirect' }>).managers
 }
 
-/** Ignores a closed connection, since a follower closes it at once. */
+/** Sends the message, and ignores the error if the connection is closed: a follower closes a `/session` connection at once. */
 function sendIfOpen(connection: Connection, message: WorkerMessage): void {
   try {
     connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))

@@ -5,10 +5,10 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Connection, Dialer, LeaderOnly } from '../../lib/net/connection.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
-/** Longer for a busy leader: if all workers gave up early, it would only ever handle connections that are already abandoned. */
+/** The longer timeout for a busy leader. If all workers gave up early, the leader would only ever get to connections that are abandoned. */
 const BUSY_DIAL_TIMEOUT_MS = 8_000
 
-/** Long, because a megabyte may still be in transit on a slow network when a node stream ends. */
+/** How long a node stream may take to close. This is long, because a megabyte may still be in transit on a slow network. */
 const STREAM_CLOSE_MS = 120_000
 
 export interface ManagerRoute {

@@ -12,7 +12,7 @@ export interface Contact {
   readonly leftMs: number
 }
 
-/** After its start, and after its machine was suspended, the worker has this long to reach a leader. */
+/** After the worker has started, or its machine was suspended, the worker has this long to reach a leader before contact counts as lost. */
 const UNSURE_MS = 5_000
 
 export class LeaderContact {
@@ -39,7 +39,7 @@ export class LeaderContact {
     if (!last) return contact('unsure', this.#startMs + UNSURE_MS - nowMs)
     const leftMs = last.sentMs + limitMs - nowMs
     if (this.#clock.wallMs() - last.sentWallMs <= limitMs) return contact('recent', leftMs)
-    // Only the wall clock shows that the machine was suspended, but the jump may also mean that somebody has set the clock.
+    // The wall clock has advanced further than the monotonic clock. Either the machine was suspended, or somebody has set the clock.
     last.suspectMs ??= nowMs
     return contact('unsure', Math.min(leftMs, last.suspectMs + UNSURE_MS - nowMs))
   }

@@ -1,8 +1,10 @@
 // Chooses which manager the worker dials next, and when. The first attempt after a lost session is quick, because a killed leader is
 // replaced within half a second. Later delays grow and are randomized, so that a thousand workers do not connect at once.
-// Most rounds dial with `leaderOnly`, which saves a follower the handshake. Every fourth round also accepts a follower, which redirects
-// to a leader that the worker may not know yet. The first rounds skip managers that would announce their election on a standby
-// connection (standby-keeper.ts). If the worker cannot reach the leader that a follower has named, that follower relays the connection.
+//
+// The worker tries the managers in rounds, each manager once per round. Most rounds dial with `leaderOnly`, so that a follower refuses
+// without the cost of a handshake. Every fourth round also accepts a follower, which redirects to a leader that the worker may not know
+// yet. The first rounds skip managers that would announce their election on a standby connection (standby-keeper.ts). If the worker cannot
+// reach the leader that a follower has named, that follower relays the connection.
 
 import { type ManagerAddress, returnMs } from '../../api/dispatcher.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
@@ -13,8 +15,8 @@ import type { ManagerRoute } from './dial-manager.ts'
 export interface Attempt extends ManagerRoute {
   readonly delayMs: number
   /**
-   * Managers named this manager as their leader both before and after a failed attempt. So it is probably alive but busy, for example with
-   * all other workers after an election.
+   * True if two redirects in a row have named this manager as the leader, although the attempt between them has failed. The manager is then
+   * probably alive but busy, for example with all the other workers after an election.
    */
   readonly isBusy: boolean
   readonly leaderOnly?: LeaderOnly
@@ -23,7 +25,7 @@ export interface Attempt extends ManagerRoute {
 }
 
 const PAUSE_MS = { first: 50, max: 3_000 } as const
-/** Each attempt costs a manager about a millisecond, so in a large cluster the pauses grow with it. */
+/** Each attempt costs a manager about a millisecond, so the pauses between attempts grow with the number of nodes. */
 const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
 const GROWTH = 1.4
 /** Upper limits for a pause and a timeout, as shares of the time after which the leader counts this node as down. */
@@ -36,7 +38,7 @@ const QUICK_REDIRECTS = 2
 const ROUNDS_PER_QUESTION = 4
 /** Only this many rounds skip managers with a standby connection, because such a connection may have broken unnoticed. */
 const TRUSTING_ROUNDS = 2
-/** The timeout grows by this much for each node, since all nodes may be ahead of this worker in the leader's queue. */
+/** The timeout for the leader's answer grows by this much per node, since all nodes may be ahead of this worker in the leader's queue. */
 const TIMEOUT_MS_PER_NODE = 10
 
 export class ManagerPicker {
@@ -56,7 +58,7 @@ export class ManagerPicker {
   #pausesMs: { readonly first: number; readonly max: number } = PAUSE_MS
   #redirects = 0
   #avoid = ''
-  /** address in the previous redirect since the last session */
+  /** the leader's address according to the most recent redirect; empty if there was none since the last session */
   #named = ''
 
   constructor(options: { readonly random: Random; readonly managers: readonly ManagerAddress[] }) {
@@ -73,21 +75,24 @@ export class ManagerPicker {
     return this.#timeoutMs
   }
 
-  /** An empty list is ignored: a worker that knows no manager could never connect again. */
+  /** Replaces the list of known managers. An empty list is ignored: a worker that knows no manager could never connect again. */
   update(managers: readonly ManagerAddress[]): void {
     if (managers.length === 0) return
     this.#managers = managers
     this.#round = this.#round.filter(({ address }) => managers.some((manager) => manager.address === address))
   }
 
-  /** Call this when a manager has named the leader. @param leader undefined: there is none now */
+  /**
+   * Call this when a manager has named the leader, which is then dialled next.
+   * @param leader undefined if the manager knows no leader at the moment
+   */
   redirected(leader: ManagerAddress | undefined, namedBy?: ManagerAddress): void {
     this.#hint = leader?.address ? { manager: leader, namedBy } : undefined
   }
 
   /**
-   * Call this when an attempt could not reach the manager's machine or port. After a timeout, the other managers are asked for the leader
-   * at once: three rounds with such timeouts would take so long that the node would count as down.
+   * Call this when an attempt could not reach the manager's machine or port. After a timeout, the other managers are asked at once who the
+   * leader is. Waiting for the next round that accepts followers could take so long that the node would count as down.
    */
   unreachable({ manager, namedBy }: Attempt, wasSlow: boolean, callers: readonly ManagerAddress[]): void {
     if (namedBy) {
@@ -104,8 +109,8 @@ export class ManagerPicker {
 
   /**
    * Call this when a session was accepted: the first attempt after its loss is quick again.
-   * @param nodes size of the cluster
-   * @param periodMs its heartbeat period
+   * @param nodes the number of nodes in the cluster
+   * @param periodMs the cluster's heartbeat period
    */
   connected(nodes = 0, periodMs = 0): void {
     const leftMs = returnMs(periodMs)
@@ -143,7 +148,10 @@ export class ManagerPicker {
     return { ...hint, delayMs: this.#redirects++ < QUICK_REDIRECTS ? 0 : this.#pauseMs(), isBusy }
   }
 
-  /** Order: a manager with a standby connection, then the last one reached (standbys may have broken unnoticed), then the rest. */
+  /**
+   * The managers other than `silent`, in the order in which to ask them for the leader. First comes one with a standby connection. Second
+   * comes the manager that was reached last, because standby connections may have broken unnoticed. The rest follow.
+   */
   #likelyToAnswer(silent: ManagerAddress, callers: readonly ManagerAddress[]): ManagerAddress[] {
     const isOther = ({ address }: ManagerAddress): boolean => address !== silent.address
     const order = [...this.#shuffled(callers).filter(isOther), ...this.#shuffled(this.#managers).filter(isOther)]

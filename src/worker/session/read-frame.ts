@@ -4,8 +4,8 @@ import { DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
 import { decode } from '../../lib/encoding/codec.ts'
 
 /**
- * Checks only the message's kind, so that a later version can add fields.
- * @throws {Error} if it is not a message of this protocol version, or of another kind
+ * Decodes a message. Only its kind is validated, so that a later version can add fields.
+ * @throws {Error} if the message has another protocol version, or a kind that is not in `kinds`
  */
 export function readFrame(bytes: Uint8Array, kinds: ReadonlySet<string>): unknown {
   const frame = decode(bytes)

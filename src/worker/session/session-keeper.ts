@@ -47,7 +47,7 @@ export class SessionKeeper {
   readonly #runId: string
   readonly #startMs: number
   #current: ManagerSession | undefined
-  /** ends the current wait, dial or session, because this manager has announced that it is the leader */
+  /** Called when a manager announces on its standby connection that it is the leader. Ends the current wait, dial or session. */
   #onCall: (leader: ManagerAddress) => void = () => {}
 
   constructor(options: SessionKeeperOptions) {
@@ -74,7 +74,10 @@ export class SessionKeeper {
     }
   }
 
-  /** @returns undefined if the attempt has failed, or if a new leader has announced itself meanwhile */
+  /**
+   * Waits until the next attempt is due, and dials a manager.
+   * @returns the connection; undefined if the attempt has failed, or if a new leader has announced itself meanwhile
+   */
   async #dial(signal: AbortSignal): Promise<ManagerConnection | undefined> {
     const { dialer, picker, clock } = this.#options
     const attempt = picker.next(this.#standbys.managers)
@@ -131,7 +134,8 @@ export class SessionKeeper {
   async #runSession(opened: ManagerConnection, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
     const { manager, via, connection } = opened
     const { picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
-    // A relayed session also dials a standby connection to the leader. Once that succeeds, the leader calls and the relay ends.
+    // Standby connections go to all managers but the session's own. If the session is relayed, one goes to the leader too: once that direct
+    // connection succeeds, the leader announces itself on it, and the relayed session ends.
     const isOther = ({ nodeId }: ManagerAddress): boolean => via !== undefined || nodeId !== connection.peer?.nodeId
     picker.reached(opened)
     let welcome: Welcome | undefined
@@ -159,7 +163,8 @@ export class SessionKeeper {
       },
       onHeartbeat,
     })
-    // Switch at once: a leader that is cut off closes no connection, so its loss would show only after a heartbeat period.
+    // Switch to the new leader at once. An old leader that is cut off closes no connection, so its loss would show only
+    // after a heartbeat period.
     this.#onCall = (leader) => {
       if (isOther(leader)) session.drop(`${leader.address} ${via ? 'leads, and needs no relay' : 'leads now'}`)
     }

@@ -56,16 +56,20 @@ export interface SessionOptions {
   readonly onMessage: (message: AgentMessage) => void
   /** Called when the manager has answered a heartbeat. */
   readonly onHeartbeat?: (latencyMs: number) => void
-  /** called when a planned stop begins */
+  /** returns the `goodbye` message, which is sent when the worker stops as planned */
   readonly goodbye: () => Extract<WorkerMessage, { kind: 'goodbye' }>
 }
 
 const WELCOME_TIMEOUT_MS = 3_000
-/** Longest heartbeat pause on a node with a fenced task, whose time limit counts from the last answered heartbeat. */
+/**
+ * The longest pause between heartbeats on a node with a fenced task, that is, one that must stop without contact to a leader. Such a task's
+ * time limit counts from the last answered heartbeat.
+ */
 const FENCED_PAUSE_MS = 2_500
 /**
- * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and more if the pause
- * between them would exceed OWN_PACE_MS. An answer may ask for another pause, up to half of that time.
+ * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and
+ * more if the pause between them would exceed OWN_PACE_MS. In its answer to a heartbeat, the leader may ask for a different
+ * pause, of up to half the time of silence.
  */
 const HEARTBEATS_PER_PERIOD = 5
 const MAX_UNANSWERED = 100
@@ -98,7 +102,7 @@ export class Session {
   #heartbeat: Timer | undefined
   #silence: Timer | undefined
   #sequence = 0
-  /** the manager's silence counts from this time on */
+  /** Until this time, the manager's silence does not count toward the timeout, because a longer pause between heartbeats was agreed. */
   #restsUntilMs = 0
   #isPauseLong = false
   #quiet = { left: 0, pauseMs: 0 }
@@ -142,7 +146,7 @@ export class Session {
     }
   }
 
-  /** Call this when the node gets a fenced task. */
+  /** Returns to frequent heartbeats. Call this when the node gets a fenced task: one that must stop without contact to a leader. */
   endLongPause(): void {
     if (this.#isPauseLong && !this.signal.aborted) this.#beat(0)
     this.#isPauseLong = false
@@ -238,7 +242,7 @@ export class Session {
 
   #beat(pauseMs: number = Math.min(OWN_PACE_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
     this.#heartbeat?.cancel()
-    // Uses the real clock, since the leader's timeout keeps running while this process is stalled.
+    // Use the real clock, which also counts stalls of this process, because the leader's timeout keeps running during a stall.
     this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
       if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {

@@ -1,4 +1,5 @@
-// Keeps an idle connection to each follower. One that wins an election announces it there, with a "call" (manager/standbys.ts).
+// Keeps an idle "standby" connection to each follower. A follower that wins an election announces this on that connection, with a message
+// named "call" (manager/standbys.ts).
 
 import { isDeepStrictEqual } from 'node:util'
 import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../../api/dispatcher.ts'
@@ -28,7 +29,10 @@ interface Standby {
   connection: Connection | undefined
 }
 
-/** The attempts of all workers spread over this time, so that a manager makes about 50 handshakes a second at most. */
+/**
+ * A worker dials after a random pause of up to `perNode` ms for each node, or up to `least` ms if that is more. So a manager makes at most
+ * about 50 handshakes a second.
+ */
 const PAUSE_MS = { least: 1_000, perNode: 20 } as const
 /** The pause doubles after each failure up to this time, unless the first pause is already longer. */
 const LONGEST_PAUSE_MS = 30_000
@@ -72,7 +76,10 @@ export class StandbyKeeper {
     }
   }
 
-  /** The connection of the last call, if still open. Whoever takes it owns it, and must listen to it at once. */
+  /**
+   * Hands over the connection on which a manager has last announced itself as the leader; undefined if there is none or it has closed. The
+   * caller then owns the connection, and must listen to it at once.
+   */
   take(): ManagerConnection | undefined {
     const caller = this.#caller
     const connection = caller && this.#release(caller)
@@ -102,14 +109,18 @@ export class StandbyKeeper {
     }
   }
 
-  /** Resolves when the connection has closed, and never if it has become a session. @returns whether the next attempt should come soon */
+  /**
+   * Waits on a standby connection for the manager's announcement that it leads. Resolves when the connection has closed, and never if it
+   * has become a session.
+   * @returns whether to dial again without backing off
+   */
   #hold(standby: Standby, connection: Connection): Promise<boolean> {
     standby.connection = connection
     return new Promise((resolve) => {
       connection.listen({
         onMessage: (bytes) => {
           if (!this.#standbys.has(standby) || !isCall(bytes)) return
-          // A manager calls only once per connection. So close that of an earlier call; a new one is then dialled.
+          // A manager announces itself only once per connection. So close the connection of an earlier announcement, to have it redialled.
           if (this.#caller !== standby) this.#caller?.connection?.close()
           this.#caller = standby
           this.#options.onCall(standby.manager)
@@ -125,7 +136,7 @@ export class StandbyKeeper {
   }
 }
 
-/** A later version may send other messages too. */
+/** Whether the message is a manager's announcement that it leads. Other messages, which a later version may send, are ignored. */
 function isCall(bytes: Uint8Array): boolean {
   try {
     readFrame(bytes, KINDS)

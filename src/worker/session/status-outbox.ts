@@ -1,6 +1,6 @@
 // Queues task statuses until the managers have acknowledged them. It keeps only the newest status of each task. While a batch is
-// unacknowledged, new statuses wait for the next batch, so batches are large under load and there is no delay otherwise. A transitional
-// state is sent only if it lasts, because every reported status costs an entry in each manager's Raft log.
+// unacknowledged, new statuses wait for the next batch. So batches grow under load, and an idle worker sends at once. A transitional state
+// is sent only if it lasts, because every reported status costs an entry in each manager's Raft log.
 
 import type { WorkerMessage } from '../../api/dispatcher.ts'
 import type { TaskStatus } from '../../api/objects.ts'

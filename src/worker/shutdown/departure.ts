@@ -13,7 +13,7 @@ import type { ObservedContainer } from '../executor.ts'
 import type { Session } from '../session/session.ts'
 import { QUIET_MS } from '../tasks/task-manager.ts'
 
-/** A process that outlives the worker. Its methods never throw. */
+/** Starts and dismisses the witness: a process that watches the containers while the worker is stopped. The methods never throw. */
 export interface WitnessHost {
   /** @returns whether the witness has reached a leader */
   begin(order: WitnessOrder): Promise<boolean>
@@ -27,10 +27,10 @@ export interface DepartureOptions {
   readonly clock: Clock
 }
 
-/** The limits are short, because they also delay every restart of swarmd. */
+/** Time limits for moving traffic away from this node's tasks. They are short, because they also delay every restart of swarmd. */
 const BYPASS_MAX_MS = 3_000
 const DRAIN_MAX_MS = 2_000
-/** for requests that a task has not begun to answer */
+/** the longer limit that applies while a task has requests that it has not begun to answer */
 const UNSERVED_MAX_MS = 10_000
 
 export class Departure {

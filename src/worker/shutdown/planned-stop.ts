@@ -47,7 +47,7 @@ export class PlannedStop {
     this.#isForGood = true
   }
 
-  /** Does nothing if the worker has never had a session. */
+  /** Moves traffic away from this node's tasks, and starts the witness (api/witness.ts). Does nothing if the worker never had a session. */
   async depart({ taskManager, tasks, managers, current }: DepartingWorker): Promise<void> {
     const { nodeId, witness, dataPlane, clock } = this.#options
     const welcome = this.#welcome

@@ -20,7 +20,10 @@ export class StorageWriter {
     this.#wake()
   }
 
-  /** Queues changes that must not be lost. @param written called when these and all earlier changes survive a power loss */
+  /**
+   * Queues changes that must not be lost.
+   * @param written called when these and all earlier changes survive a power loss
+   */
   addDurable(changes: readonly WorkerChange[], written: () => void): void {
     this.#sync = true
     this.#written.push(written)

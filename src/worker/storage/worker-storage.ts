@@ -23,7 +23,7 @@ export interface WorkerState {
 
 export type WorkerChange =
   | { readonly kind: 'assigned'; readonly assigned: Assigned }
-  /** Also removes the status if the object is a task. */
+  /** Removes an assigned object. For a task, this also removes its status. */
   | { readonly kind: 'removed'; readonly key: AssignedKey }
   | { readonly kind: 'status'; readonly taskId: string; readonly known: KnownStatus }
   | { readonly kind: 'managers'; readonly managers: readonly ManagerAddress[] }
@@ -45,7 +45,10 @@ export interface WorkerStorage {
 }
 
 const WORKER_FORMAT = 1
-/** Stored as a status, because older versions refuse unknown keys but ignore the status of an unknown task. */
+/**
+ * The key of the engine's description. It looks like the key of a task's status, because older versions refuse unknown keys but ignore the
+ * status of an unknown task.
+ */
 const ENGINE_KEY = 'status/engine'
 
 export type RecordChange =
@@ -98,9 +101,9 @@ export function fromRecords(records: Iterable<readonly [key: string, value: Uint
 }
 
 /**
- * What the storage keeps of an assigned object; undefined: nothing. A secret is kept without its payload and a registry login without its
- * header, so they count as missing after a restart. Data plane records are not kept, because there are many and the data plane stores them
- * itself.
+ * What the storage keeps of an assigned object; undefined: nothing. A secret is kept without its payload and a registry
+ * login without its credentials, so they count as missing after a restart. Data plane records are not kept, because there
+ * are many and the data plane stores them itself.
  */
 function durable(assigned: Assigned): { readonly key: AssignedKey; readonly assigned: Assigned } | undefined {
   switch (assigned.kind) {

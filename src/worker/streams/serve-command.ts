@@ -15,7 +15,7 @@ import { applyVolumeCommand, type NodeVolumes, unknownCommand } from '../volumes
 
 export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
 
-/** If a part is missing, its commands are refused as unknown. */
+/** The parts of the worker that execute commands. If one is undefined, the commands that need it are refused as unknown. */
 export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
   readonly images?: NodeImages | undefined

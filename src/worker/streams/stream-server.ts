@@ -31,7 +31,10 @@ export class StreamServer {
     this.#options = { ...options, search: new LogSearch(options.clock) }
   }
 
-  /** Connects to the manager that wants the stream, and serves the stream until it ends. @param leader the route of the session */
+  /**
+   * Connects to the manager that wants the stream, and serves the stream until it ends.
+   * @param leader the address of the session's leader, and the follower that relays to it, if any
+   */
   async serve({ streamId, request, manager }: OpenStream, leader: ManagerRoute, signal: AbortSignal): Promise<void> {
     const { localApi, volumes, log } = this.#options
     const connection = await this.#dial(manager, leader, signal)

@@ -26,9 +26,9 @@ export interface EngineWatchOptions {
   readonly hasAttachments: () => boolean
   /** Called when `facts` has changed, before any task ends for that reason. */
   readonly onChange: () => void
-  /** Keeps a description for the next process, which passes it to `restore`. */
+  /** Stores the node's description on disk. After a restart of the worker, the stored description is passed to `restore`. */
   readonly store: (description: NodeDescription) => void
-  /** Called when the engine has missed the end of a container, and so may hang. */
+  /** Called when a container's process has ended without the engine reporting it, which suggests that the engine hangs. */
   readonly onDoubt: () => void
   readonly clock: Clock
   readonly log: Log
@@ -42,7 +42,7 @@ interface Failure {
 }
 
 const LOOK_MS = 1_000
-/** Timeout for the engine's first answer. Managers wait little more than twice this time for a crashed worker to return. */
+/** Timeout for the engine's first answer. It must be short: managers wait little more than twice as long for a crashed worker to return. */
 const FIRST_ANSWER_MS = 5_000
 const SILENT = `no answer within ${OUTAGE_MS / 1000}s`
 
@@ -102,7 +102,7 @@ export class EngineWatch {
 
   onLost(error: unknown, loss: EngineLoss): void {
     this.#isListed = false
-    // Before its first description, the node has no session.
+    // Nothing is reported before the engine's first description, because the node has no session until then.
     if (this.#lost || !this.#last) return
     const reason = errorMessage(error)
     this.#options.log.warn({ err: reason, ...loss }, 'the Docker Engine does not answer')
@@ -110,7 +110,10 @@ export class EngineWatch {
     this.#look()
   }
 
-  /** Call this before the task manager gets the list, so that successors of ended tasks can be scheduled on this node. */
+  /**
+   * Call this when the engine has listed its containers, before the task manager gets the list. The outage is then reported as over before
+   * any task ends, so that the successors of those tasks can be scheduled on this node.
+   */
   onList(): void {
     this.#isListed = true
     this.#lost = undefined
@@ -130,7 +133,10 @@ export class EngineWatch {
     }
   }
 
-  /** Returns the stored description if a container still runs. Otherwise, as after a reboot, the node stays silent and goes down. */
+  /**
+   * Lets the worker start although the engine does not answer: returns the stored description if a container still runs. Otherwise, as
+   * after a reboot, returns undefined; the node then opens no session, and managers count it as down.
+   */
   #goOnWithout(reason: string, awayMs: number): NodeDescription | undefined {
     const { executor, clock, log } = this.#options
     const containers = this.#tasks?.lastKnown().flatMap((known) => reportedContainer(known) ?? []) ?? []
@@ -196,7 +202,10 @@ export class EngineWatch {
       if (outcome !== 'unsettled' && outcome !== 'idle') tasks.giveUp(taskId, outcome, ERRORS[outcome])
   }
 
-  /** Sets an error on tasks without a process, so that they get no traffic. A connected engine has one round to report the exit. */
+  /**
+   * Sets an error on running tasks whose process is gone, so that they get no traffic. While the engine is connected, this waits for one
+   * more check, so that the engine can report the exit itself.
+   */
   #markEnded(tasks: Tasks, seen: readonly { readonly known: LastKnown; readonly runs: boolean | undefined }[]): void {
     const missing = new Set<string>()
     for (const { known, runs } of seen) {

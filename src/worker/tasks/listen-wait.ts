@@ -10,18 +10,21 @@ export interface Listening {
   readonly ports: readonly number[]
   /** time since the worker first saw the container run */
   readonly ageMs: number
-  /** time since the ports last changed */
+  /** time since the set of listening ports last changed */
   readonly steadyMs: number
 }
 
 export type ListenWait =
   | { readonly kind: 'waits' }
-  /** `missed`: the ports that the user is warned about */
+  /** The wait is over. `missed` are the awaited ports on which the program does not listen; the user is warned about them. */
   | { readonly kind: 'over'; readonly missed: readonly number[] }
 
 const WAITS: ListenWait = { kind: 'waits' }
 const OVER: ListenWait = { kind: 'over', missed: [] }
-/** How long to wait for any port if an older node has not reported the predecessor's ports. Short: the program may never listen. */
+/**
+ * How long a task waits for its program to listen on any port, if its predecessor's ports are unknown because an older node did not report
+ * them. The times are short, because the program may never listen.
+ */
 const GUESS_MS = { withClients: 10_000, restarted: 2_000 }
 
 export function listenWait(task: Task, container: ObservedContainer, listening: Listening): ListenWait {
@@ -45,7 +48,7 @@ export function listenWait(task: Task, container: ObservedContainer, listening: 
   const isExposed = (port: number): boolean => exposed.includes(port)
   // The program listens on another exposed port, and the old ports are no longer exposed, so the port has changed on purpose.
   if (others.some(isExposed) && !missing.some(isExposed)) return OVER
-  // The worker does not know which port a route uses, so an HTTP back end waits for all ports.
+  // The worker does not know which port an HTTP route uses, so a task behind the proxy waits for all of its predecessor's fixed ports.
   const mayHaveMoved = missed.length === 0 ? ports.length > 0 : !task.httpRole && !others.every(isRandom)
   return mayHaveMoved && steadyMs >= MOVED_AFTER_MS ? { kind: 'over', missed } : WAITS
 }

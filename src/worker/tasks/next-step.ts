@@ -20,7 +20,7 @@ export interface TaskView {
   readonly unhealthy: boolean
   /** `due`: clients may still be connected to the task; their connections should end before the container gets its stop signal */
   readonly drain: 'none' | 'due'
-  /** undefined: the task may run without a leader */
+  /** the state of the worker's contact with a leader, for a task that must stop without it; undefined for all other tasks */
   readonly contact?: Contact['kind'] | undefined
   /** the phases in which the task has hooks that are not known to have ended */
   readonly dueHooks?: readonly HookPhase[]
@@ -28,7 +28,7 @@ export interface TaskView {
   readonly hasStep?: boolean
   /** the program does not yet listen on the ports that its predecessor used */
   readonly awaitsPorts?: boolean
-  /** a failing health check only takes the task out of traffic */
+  /** true if a failing health check only takes the task out of load balancing, instead of stopping it */
   readonly checksReadiness?: boolean
 }
 
@@ -41,7 +41,7 @@ export type Step =
   | { readonly kind: 'report'; readonly state: TaskState; readonly message: string; readonly error: string }
   | { readonly kind: 'prepare' }
   | { readonly kind: 'start'; readonly container: ObservedContainer }
-  /** `why`: the reason for the stop that follows `pre_stop` */
+  /** Runs the hooks of one phase. For `pre_stop`, `why` is the reason for the stop that follows. */
   | {
       readonly kind: 'hooks'
       readonly container: ObservedContainer
@@ -49,7 +49,9 @@ export type Step =
       readonly why?: StopReason
     }
   | { readonly kind: 'remove-steps' }
-  /** Waits until the end point is withdrawn on all nodes and its connections have ended. Both waits are limited. */
+  /**
+   * Waits until all nodes have taken the task out of load balancing, and then until its connections have ended. Each wait has a time limit.
+   */
   | { readonly kind: 'drain' }
   | { readonly kind: 'stop'; readonly container: ObservedContainer; readonly why: StopReason }
   | { readonly kind: 'remove'; readonly container: ObservedContainer }
@@ -79,7 +81,10 @@ function needsSteps(view: TaskView): boolean {
   return isWanted && isCreated && !isTerminal(status.state) && status.error === '' && isDue(view, 'pre_start')
 }
 
-/** No `pre_stop` for a task that is fenced or given up: managers do not wait for it, so its successor may be about to start. */
+/**
+ * Whether to run `pre_stop` before the stop. It is skipped if the task stops for lack of contact with a leader, or already counts as ended.
+ * Managers do not wait for such a task, so its successor may be about to start.
+ */
 function runsPreStop(view: TaskView): boolean {
   const { status, contact } = view
   return isDue(view, 'pre_stop') && contact !== 'lost' && status.error !== ALONE && !isTerminal(status.state)
@@ -100,8 +105,8 @@ function containerStep(view: TaskView): Step {
   }
   const running = typeof container === 'object' && container.state === 'running'
   if (isTerminal(status.state)) return running ? stop(container) : REST
-  // The error is stored before the stop, so that the stop does not look like a normal exit after a worker restart or in a new session. An
-  // error on a task that is still starting comes from a hook.
+  // A task with an error is stopped and then fails. The error was stored before the stop, so that the stop does not look like a normal exit
+  // after a worker restart or in a new session. If the task is still starting, the error comes from a hook.
   if (status.error === ALONE || (status.state === 'starting' && status.error !== '')) {
     if (container === 'unknown') return REST
     return running ? stop(container) : failure(status, status.error)
@@ -163,7 +168,7 @@ function whileStarting(view: TaskView): Step {
     case 'exited': {
       const error = exitError(container, view.unhealthy)
       if (error !== '') return failure(view.status, error)
-      // Only the executor knows whether the hooks had ended before the container did.
+      // Ask the executor for the `post_start` hooks even now: only it knows whether they had ended before the container did.
       return isDue(view, 'post_start')
         ? { kind: 'hooks', container, phase: 'post_start' }
         : report('running', 'started')

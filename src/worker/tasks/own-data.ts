@@ -14,9 +14,9 @@ export interface OwnData {
 }
 
 /**
- * Ended tasks count too, because a task stops before the last part of its volume is sent. A move leaves the volume empty or removes it.
- * Each name appears once.
- * @param volumes the engine's volumes; undefined if it does not answer, in which case every volume counts as present
+ * The volumes and bind mounts with data that ties a slot to this node, each name once. Ended tasks count too, because in a move the task
+ * stops before the last part of its volume is sent. A volume whose move is complete is empty or removed, and does not count.
+ * @param volumes the engine's volumes; undefined if the engine does not answer, in which case every volume counts as present
  */
 export function ownData(
   tasks: readonly Task[],

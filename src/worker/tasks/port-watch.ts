@@ -18,12 +18,15 @@ export interface PortWatchOptions {
   readonly clock: Clock
 }
 
-/** The pause between two polls is this share of the elapsed time, within the limits. */
+/** The pause between two polls is `share` times the time since the watch began, but between `leastMs` and `mostMs`. */
 const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
   running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
-/** For this time, ports are always read: a starting program may replace a listener without changing its number of sockets. */
+/**
+ * For this long after the watch begins, every poll reads the ports, even if the number of sockets is unchanged: a starting program may
+ * replace one listener by another.
+ */
 const SETUP_MS = 60_000
 
 export class PortWatch {
@@ -118,7 +121,8 @@ export class PortWatch {
       this.#missed = this.#missed.filter((port) => !ports.includes(port))
     }
     if (wasWaiting) {
-      // No ports are visible once the container has exited, which a busy engine reports seconds later. The task keeps waiting meanwhile.
+      // `ports` is undefined once the container has exited. The task then keeps waiting, since a busy engine reports the
+      // exit seconds later.
       const listening = { ports: ports ?? [], ageMs, steadyMs: nowMs - this.#changedMs }
       const wait = listenWait(task, container, listening)
       this.#isWaiting = wait.kind === 'waits'
@@ -130,8 +134,8 @@ export class PortWatch {
 }
 
 /**
- * Whether to report the ports. Each report costs an entry in the Raft log, so one random port replacing another is ignored. So is the
- * closing of the last listener: the program is about to exit, and its successor needs to know the ports.
+ * Whether to report the ports. Each report costs an entry in the Raft log, so it is not reported when one ephemeral port replaces another.
+ * Nor is it reported when the last listener closes: the program is about to exit, and its successor needs to know the ports.
  */
 function isNews(ports: readonly number[], known: readonly number[] | undefined): boolean {
   if (!known) return true

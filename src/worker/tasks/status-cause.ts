@@ -22,11 +22,11 @@ export interface CauseView {
   readonly isFenced?: boolean
   /** the task runs, but is out of traffic because its health check fails */
   readonly isNotReady?: boolean
-  /** returns undefined while a secret of the task is unknown */
+  /** returns the values of the task's secrets, for masking; undefined while one of them is unknown */
   readonly secrets: () => readonly string[] | undefined
 }
 
-/** The cause for a status of this state; undefined if there is none. */
+/** The `cause` field for the task's next status, which has the given state; undefined if there is nothing to explain. */
 export function statusCause(state: TaskState, view: CauseView): TaskCause | undefined {
   const hasEndedByItself = state === 'failed' || state === 'complete'
   const OutOfMemory = view.status.cause?.OutOfMemory ?? (hasEndedByItself ? view.container?.outOfMemory : undefined)
@@ -41,7 +41,7 @@ export function statusCause(state: TaskState, view: CauseView): TaskCause | unde
   }
 }
 
-/** The cause at the moment at which the worker decides to stop an unhealthy container. */
+/** The `cause` field, with the failed health check, for the moment at which the worker decides to stop an unhealthy container. */
 export function unhealthyCause({ status, container, secrets }: CauseView): TaskCause | undefined {
   const check = container?.failedCheck && shownCheck(container.failedCheck, secrets())
   return check && { HealthCheck: status.state === 'starting' ? { ...check, NeverPassed: true } : check }
@@ -54,7 +54,7 @@ export function secretsOf(task: Task, resolved: ResolvedTask | undefined): reado
   if (!specs || specs.some(({ Data }) => Data === undefined)) return undefined
   return specs.flatMap(({ Data = '', Templating }) => {
     const text = Buffer.from(Data, 'base64').toString()
-    // Mask the literal parts of a template. Its actions can insert only the task's other secrets, which are masked anyway.
+    // For a templated secret, mask the text between the `{{…}}` actions. These can insert only other secrets, which are masked anyway.
     return Templating ? text.split(TEMPLATE_ACTION) : [text]
   })
 }

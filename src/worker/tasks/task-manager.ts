@@ -38,14 +38,17 @@ export interface TaskManagerOptions {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-  /** returns undefined while an object that the task needs has not arrived */
+  /** collects the objects that the task's container needs; returns undefined while one of them has not arrived */
   readonly resolve: (task: Task) => ResolvedTask | undefined
-  /** Called when a task's status has changed. @param unhealthy the container is being stopped because its health check failed */
+  /**
+   * Called when a task's status has changed.
+   * @param unhealthy the container is being stopped because its health check failed
+   */
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
   /** undefined: the node has no data plane, and tasks stop without draining */
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
   readonly volumes?: Pick<NodeVolumes, 'has' | 'beginWriting'> | undefined
-  /** undefined: all tasks may run without a leader */
+  /** tells how recently a leader has answered; undefined: all tasks may run without a leader */
   readonly contact?: Pick<LeaderContact, 'within'>
   /** Called when a container has ended or a task was removed. */
   readonly onEnded?: () => void
@@ -60,7 +63,10 @@ type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'misse
 
 interface Entry {
   readonly taskId: string
-  /** Undefined for a container that was found on this node without an assignment. After a restart, the assignment may still arrive. */
+  /**
+   * The task as the managers have assigned it. undefined for a container that was found on this node without an assignment; after a restart
+   * of the worker, the assignment may still arrive.
+   */
   task: Task | undefined
   status: TaskStatus
   assigned: boolean
@@ -72,14 +78,14 @@ interface Entry {
   hasStep: boolean
   hasTriedStart: boolean
   container: TaskView['container']
-  /** valid while `container` is unknown */
+  /** the container as the engine last reported it; used only while `container` is 'unknown' */
   lastSeen: ObservedContainer | undefined
   performing: (Effect & { readonly abort: AbortController }) | undefined
   failuresInRow: number
   retry: Timer | undefined
-  /** the next check of the contact with a leader, for a task that needs it */
+  /** timer for the next check of the contact with a leader, if the task must stop without that contact */
   watch: Timer | undefined
-  /** set while the task's container runs and may get traffic */
+  /** watches the ports on which the container listens; set while the container runs and may get traffic */
   ports: PortWatch | undefined
 }
 
@@ -116,14 +122,17 @@ export class TaskManager implements ContainerWatcher {
   readonly #entries = new Map<string, Entry>()
   readonly #scope = new Scope()
   readonly #waiting = new Map<string, Set<() => void>>()
-  /** tasks whose start waits for another writer of their volumes */
+  /** tasks whose start waits until another container has stopped writing to their volumes */
   readonly #heldBack = new Set<Entry>()
   /** false until the engine has listed its containers, and again when it has stopped answering */
   #listed = false
   #confirmed = false
   #isHeld = false
   #withdrawalMaxMs = WITHDRAWAL_MAX_MS
-  /** Ports are reported only to a leader that stores them. An older one drops them, and no later leader would ask for them again. */
+  /**
+   * Whether the leader stores the listening ports of tasks. They are reported only then: an older leader would drop them, and no later
+   * leader would ask for them again.
+   */
   #leaderKeepsPorts = false
 
   constructor(options: TaskManagerOptions) {
@@ -147,7 +156,10 @@ export class TaskManager implements ContainerWatcher {
     await this.#scope.close()
   }
 
-  /** Assigns a task, or changes its assignment. @param known the status from before a restart of the worker */
+  /**
+   * Assigns a task, or changes its assignment.
+   * @param known the status from before a restart of the worker
+   */
   assign(task: Task, known?: { readonly status: TaskStatus; readonly unhealthy: boolean }): void {
     const entry = this.#entries.get(task.id) ?? this.#insert(task.id, this.#listed ? 'absent' : 'unknown')
     const returning = entry.task === undefined
@@ -211,8 +223,8 @@ export class TaskManager implements ContainerWatcher {
   }
 
   /**
-   * Call this when the worker is about to stop. No further step begins and no further exit is reported: a task that fails because its
-   * machine shuts down would wait for its restart delay, and could be scheduled on this node again.
+   * Call this when the worker is about to stop. From then on, no step begins and no exit is reported. Otherwise a task that ends because
+   * the machine shuts down would count as failed, wait for its restart delay, and could be scheduled on this node again.
    */
   hold(): void {
     this.#isHeld = true
@@ -227,7 +239,7 @@ export class TaskManager implements ContainerWatcher {
     return this.#entries.get(taskId)?.status
   }
 
-  /** Adds the result of a prefetch to the status of a running task. */
+  /** Adds to a running task's status whether this node has prefetched the image for the service's update. */
   reportNextImage(taskId: string, nextImage: NextImageReport): void {
     const entry = this.#entries.get(taskId)
     if (!entry?.task || entry.status.state !== 'running' || isDeepStrictEqual(entry.status.nextImage, nextImage)) return
@@ -246,8 +258,9 @@ export class TaskManager implements ContainerWatcher {
   }
 
   /**
-   * Resolves when the task's container has started, or never will. The engine does not follow the log of a container that is only created.
-   * @returns undefined if the task will not get a container
+   * Resolves when the task's container has started, or when it is clear that it never will. Readers of logs need this, because the engine
+   * does not follow the log of a container that has not started.
+   * @returns the container; undefined if the task will not get one
    */
   async waitForContainer(taskId: string, signal: AbortSignal): Promise<ObservedContainer | undefined> {
     for (;;) {
@@ -271,7 +284,8 @@ export class TaskManager implements ContainerWatcher {
     const seen = new Map(containers.map((container) => [container.taskId, container]))
     for (const container of containers) this.#observe(container)
     for (const entry of this.#sorted()) {
-      // A running step's result may be newer than the list. An `unknown` container is set anyway, since a failed step has no result.
+      // A container that is not listed is absent, unless a step is in progress, whose result may be newer than the list. An `unknown`
+      // container becomes absent even then, because the step may fail and give no result.
       if (!seen.has(entry.taskId) && (!entry.performing || entry.container === 'unknown')) entry.container = 'absent'
       this.#changed(entry)
     }
@@ -653,7 +667,7 @@ export class TaskManager implements ContainerWatcher {
     if (code === 'STEP_ABORTED') return
     if (step.kind === 'hooks' && this.#endsHooks(entry, step.phase, error)) return
     const final = code === 'TASK_FAILED' && (step.kind === 'prepare' || step.kind === 'start')
-    // A stopping worker would miss the container's exit code. So leave the failure for its next start to find, as after a crash.
+    // If the worker is stopping, it would miss the container's exit code. So report nothing: the next worker finds the failure itself.
     if (final && step.kind === 'start' && this.#scope.signal.aborted) return
     if (final) {
       if (!isTerminal(entry.status.state)) this.#report(entry, failure(entry.status, errorMessage(error)))
@@ -671,7 +685,10 @@ export class TaskManager implements ContainerWatcher {
     })
   }
 
-  /** @returns false if the hooks are to be tried again */
+  /**
+   * Handles a failure of the task's hooks.
+   * @returns false if the hooks are to be tried again
+   */
   #endsHooks(entry: Entry, phase: HookPhase, error: unknown): boolean {
     const isFinal =
       errorCode(error) === 'TASK_FAILED' || (phase === 'pre_stop' && entry.failuresInRow >= PRE_STOP_RETRIES)
@@ -707,7 +724,10 @@ export class TaskManager implements ContainerWatcher {
 
 const RANK = { created: 0, running: 1, exited: 2 } as const
 
-/** Managers accept a status with the same state only if it is newer. Adding just 1 ms keeps the time at which the state began. */
+/**
+ * Returns the status with a timestamp 1 ms later. Managers accept a status with an unchanged state only if it is newer, and so small a step
+ * preserves the time at which the state began.
+ */
 function later(status: TaskStatus): TaskStatus {
   return { ...status, timestamp: formatTime(parseTime(status.timestamp) + 1) }
 }
@@ -734,7 +754,10 @@ function hasEndpoint({ task }: Entry): boolean {
   return task?.attachments.some(({ addresses }) => addresses.length > 0) === true
 }
 
-/** A restarted engine reports every container as `starting` again, so only a successful check makes a task ready again. */
+/**
+ * Whether the task is out of load balancing because its health check fails. Only a successful check ends that: the health `starting` does
+ * not, because a restarted engine reports it for every container.
+ */
 function failsReadiness({ task, status, container }: Entry): boolean {
   if (!checksReadiness(task?.serviceLabels)) return false
   const health = typeof container === 'object' && container.state === 'running' ? container.health : undefined

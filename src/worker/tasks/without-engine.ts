@@ -8,7 +8,7 @@ import type { EngineLoss, ObservedContainer } from '../executor.ts'
 
 export interface LastKnown {
   readonly taskId: string
-  /** undefined if the managers do not list the task */
+  /** the assigned task; undefined if the managers no longer list it */
   readonly task: Task | undefined
   readonly status: TaskStatus
   /** the container as the engine last reported it */
@@ -19,7 +19,10 @@ export interface LastKnown {
   readonly hasStep: boolean
 }
 
-/** `unsettled`: the task's program runs, may run, or may have completed. `idle`: nothing of it runs, and it has no status to report. */
+/**
+ * What becomes of a task without the engine. `unsettled`: its program runs, may run, or may have completed, so the worker waits. `idle`:
+ * nothing of the task runs, and there is no status to report. The other values are the state in which the task ends.
+ */
 export type Outcome = 'unsettled' | 'idle' | 'shutdown' | 'failed' | 'rejected'
 
 export const PROCESS_GONE = 'the container has ended, and the Docker Engine does not tell how'
@@ -28,7 +31,7 @@ export const NOT_STARTED = 'the Docker Engine does not answer'
 /**
  * Call this when the engine has been away for longer than a restart takes.
  * @param runs whether the process of a running container exists; undefined if that cannot be seen
- * @param loss undefined: the engine hangs
+ * @param loss what is known about the lost connection to the engine; undefined if the engine is still connected but hangs
  */
 export function outcomeWithoutEngine(
   known: LastKnown,
@@ -43,7 +46,7 @@ export function outcomeWithoutEngine(
   const hasBegun = isCreated ? hasTriedStart : compareTaskStates(status.state, 'starting') >= 0
   const mayRun = hasBegun && (isCreated || !container) && !loss?.isShuttingDown
   if (mayRun && (status.state === 'running' || writesToMount(task))) return 'unsettled'
-  // The task may have completed, so wait for its exit code. But an engine without live-restore would report a failure anyway.
+  // The task may have completed, so wait for its exit code. Without live-restore, waiting is useless: the task would fail anyway.
   if (hasBegun && mayComplete(task) && loss?.hasLiveRestore !== false) return 'unsettled'
   if (!isToRun(task.desiredState)) return 'shutdown'
   return hasBegun ? 'failed' : 'rejected'

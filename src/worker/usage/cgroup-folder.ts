@@ -14,7 +14,10 @@ export interface CgroupTexts {
   readonly mounts: string
 }
 
-/** undefined if no mount has the cgroup. @param controller its name in cgroup v1, which is preferred if the machine has both */
+/**
+ * The folder of the container's cgroup; undefined if no mounted cgroup file system contains it.
+ * @param controller the name of a cgroup v1 controller. If the machine has both cgroup v1 and v2, the v1 folder is returned.
+ */
 export function cgroupFolder(
   { membership, mounts }: CgroupTexts,
   containerId: string,
@@ -23,11 +26,11 @@ export function cgroupFolder(
   const lines = [...membership.matchAll(/^\d+:([^:\n]*):(.*)$/gm)]
   const own = lines.find(([, controllers = '']) => controllers.split(',').includes(controller))
   const parts = (own ?? lines.find(([, controllers]) => controllers === ''))?.[2]?.split('/') ?? []
-  // A program such as systemd moves itself into a cgroup below that of its container.
+  // Cut the path after the container's own cgroup, because a program such as systemd moves itself into a cgroup below it.
   const depth = parts.findIndex((part) => part.includes(containerId))
   if (depth < 0 || parts.includes('..')) return undefined
   const cgroup = parts.slice(0, depth + 1).join('/')
-  // A later mount may cover an earlier one.
+  // Search from the last mount backwards, because a later mount may cover an earlier one.
   for (const line of mounts.split('\n').reverse()) {
     const [mount = '', fileSystem = ''] = line.split(' - ')
     const [type, , options = ''] = fileSystem.split(' ')

@@ -6,7 +6,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { StoredHistory } from './usage-history.ts'
 
 export interface SavedHistory {
-  /** the same moment on the history's axis and on the wall clock */
+  /** The time of saving, both on the history's own time axis (see usage-monitor.ts) and on the wall clock. */
   readonly axisMs: number
   readonly wallMs: number
   readonly history: StoredHistory

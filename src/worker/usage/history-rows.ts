@@ -1,4 +1,5 @@
-// Answers a query from a node's history: adds up the tracks of each row, and turns their amounts into means.
+// Answers a query from a node's usage history. For each row of the answer, it adds up the tracks (track.ts) of the row's services or tasks,
+// and divides their amounts by the time to get means.
 
 import { type UsageColumns, type UsageValues, usageValues } from '../../api/observe/usage.ts'
 import type { HistoryRow, UsageQuery, UsageWindow } from '../../api/observe/usage-report.ts'
@@ -7,7 +8,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Field, stepBefore, type Track } from './track.ts'
 import type { Owner, UsageHistory } from './usage-history.ts'
 
-/** The range of the node's steps that forms one step of the query's window, and how many of its seconds have samples. */
+/** The node's time steps from `first` to `last`, which form one step of the query's window. `seconds` of that time have samples. */
 interface Span {
   readonly first: number
   readonly last: number
@@ -21,7 +22,7 @@ const AMOUNT_OF: Readonly<Record<keyof UsageValues, Field>> = {
   SentBytesPerSecond: 'sentBytes',
 }
 
-/** @param nowMs the time of the last sample of all tasks, on the history's axis */
+/** @param nowMs when all tasks were last sampled, on the history's own time axis (see usage-monitor.ts) */
 export function* historyRows(
   history: UsageHistory,
   query: UsageQuery,
@@ -66,20 +67,20 @@ function stackFinder({ services, removed }: UsageQuery): (owner: Owner) => strin
     (removed && !existing.has(serviceId) && (removed.stack ?? stack) === stack ? stack : undefined)
 }
 
-/** The node's time axis may differ from the leader's clock by any amount, so each window step maps to the node's nearest step. */
+/** Maps each time step of the query's window to the node's nearest step. The node's time axis may be any amount off the leader's clock. */
 function spansOf(watched: Track, { nowMs: leaderMs, stepMs, steps }: UsageWindow, nowMs: number): readonly Span[] {
   const newest = stepBefore(nowMs, stepMs)
   const end = Math.floor(leaderMs / stepMs) + Math.round((nowMs - leaderMs) / stepMs)
   return Array.from({ length: steps }, (_, at) => {
     const step = end - (steps - 1 - at)
     const first = Math.min(step, newest)
-    // The last step always extends to the present, so that a node whose clock is slightly off is not missing from it.
+    // The window's last step always extends to the present, so that a node whose clock is slightly off still has data in that step.
     const last = step === end ? newest : first
     return { first, last, seconds: watched.read('seconds', stepMs, first, last) }
   })
 }
 
-/** How many seconds have samples, after `sinceMs` and from the step `first` on. */
+/** How many seconds are covered by samples, counting only the time after `sinceMs` that lies in the step `first` or later. */
 function secondsSince(watched: Track, sinceMs: number, stepMs: number, first: number): number {
   const step = Math.floor(sinceMs / stepMs)
   const later = watched.read('seconds', stepMs, Math.max(first, step + 1), Infinity)

@@ -10,7 +10,7 @@ import type { Counters, Gauge, Meter } from './meter.ts'
 
 /** USER_HZ is 100 on all architectures that Node.js supports. */
 const TICK_MS = 10
-/** The 22nd field of /proc/PID/stat, counted from the one after the program's name. */
+/** Index of `starttime`, the 22nd field of /proc/PID/stat, among the fields that follow the program's name. */
 const START_TIME_FIELD = 19
 const NO_TRAFFIC = { receivedBytes: 0, sentBytes: 0 }
 
@@ -19,7 +19,10 @@ export class KernelMeter implements Meter {
   #buffer = Buffer.allocUnsafe(16 * 1024)
   /** Cached mountinfo, which is long because each container adds several mounts. It is read again only after a failure. */
   #mounts: string | undefined
-  /** Until a container's process has been seen, a missing process may only mean that swarmd is in another pid namespace. */
+  /**
+   * Whether any container's process was found in /proc. Until then, a missing process may only mean that swarmd is in
+   * another pid namespace.
+   */
   #hasSeenProcess = false
 
   constructor(proc = '/proc') {
@@ -32,7 +35,10 @@ export class KernelMeter implements Meter {
     return { ageMs, read: () => this.#unlessEnded(process, read) }
   }
 
-  /** A process that has ended loses its network namespace at once, even before its parent has waited for it. */
+  /**
+   * Runs `read`, and throws CONTAINER_ENDED if it fails because the process has ended. The test is the file net/dev: a process loses its
+   * network namespace as soon as it ends, even before its parent has waited for it.
+   */
   #unlessEnded<T>(process: string, read: () => T): T {
     try {
       return read()
@@ -58,11 +64,11 @@ export class KernelMeter implements Meter {
     if (memory.version === 2 && !this.#text(join(memory.path, 'cgroup.controllers')).includes('memory'))
       throw unreadable('the kernel does not count memory: enable its cgroup controller (cgroup_enable=memory)')
     const devices = join(process, 'net/dev')
-    // This file has a separate inode in each network namespace. Reading the link ns/net would need ptrace permission.
+    // Compare the inodes of net/dev, which differ between network namespaces. Reading the link ns/net would need ptrace permission.
     const isOnHost = statSync(devices).ino === statSync(join(this.#proc, 'self/net/dev')).ino
     return {
       ageMs: this.#ageMs(process),
-      // The cgroup is read last: if it still exists, the pid did not yet belong to another process.
+      // Read the cgroup after the traffic. If the cgroup still exists then, the pid cannot have been reused by another process.
       read: () => ({
         ...(isOnHost ? NO_TRAFFIC : traffic(this.#text(devices))),
         cpuSeconds: this.#cpuSeconds(cpu),
@@ -93,7 +99,7 @@ export class KernelMeter implements Meter {
     return Number(digits)
   }
 
-  /** `readFileSync` would allocate 64 KiB for each of these files, because they state no size. */
+  /** Reads a file through a reused buffer. `readFileSync` would allocate 64 KiB for each file in /proc and /sys that reports no size. */
   #text(path: string): string {
     const file = openSync(path, 'r')
     try {

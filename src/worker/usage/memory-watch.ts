@@ -19,20 +19,26 @@ export interface MemoryWatchOptions {
 }
 
 interface Kill {
-  /** monotonic */
+  /** the time of the kill, on the monotonic clock */
   readonly atMs: number
   /** the cgroup whose limit was reached; undefined: the whole machine's memory */
   readonly limited: string | undefined
   readonly victim: string
 }
 
-/** A record of /dev/kmsg with the summary of `dump_oom_victim` in mm/oom_kill.c. Only the kernel writes priorities below 8. */
+/**
+ * Matches the /dev/kmsg record in which the kernel summarizes an OOM kill (`dump_oom_victim` in mm/oom_kill.c). The priority must be below
+ * 8, because only the kernel can write such records.
+ */
 const KILL = /^[0-7],\d+,(\d+),[^;\n]*;oom-kill:constraint=.*?(?:,oom_memcg=([^,\n]*))?,task_memcg=([^,\n]*),task=/gm
 const RECORD_BYTES = 8192
 /** Limit for one poll, in case the log is flooded. */
 const MAX_READS = 50_000
 const MAX_KILLS = 1_000
-/** Both must hold: with ZFS, little available memory is normal, and a single task at its limit also causes memory stalls. */
+/**
+ * The node is thrashing if little memory is available and processes also stall for memory. One sign alone is not enough: with ZFS, little
+ * available memory is normal, and a single task at its own limit causes stalls too.
+ */
 const THRASHING = { availableShare: 0.05, stalledPercent: 10 } as const
 
 export class MemoryWatch {
@@ -46,7 +52,10 @@ export class MemoryWatch {
     this.#options = options
   }
 
-  /** undefined if the kernel's log has no kill in this container. @param limitBytes 0 without a limit */
+  /**
+   * Describes the last OOM kill in this container; undefined if the kernel's log has none.
+   * @param limitBytes the container's memory limit; 0 if it has none
+   */
   killIn(containerId: string, limitBytes: number): TaskCause['OutOfMemory'] {
     const kill = this.#read().findLast(({ victim }) => victim.includes(containerId))
     if (!kill) return undefined
@@ -54,7 +63,10 @@ export class MemoryWatch {
     return { LimitBytes: limitBytes, ...(isBelowLimit && { BelowLimit: true }) }
   }
 
-  /** For the node's description. It changes only when a shortage begins or ends, or with its first kill. */
+  /**
+   * The memory shortage, if any, for the node's description. The result changes only when a shortage begins or ends, or when the kernel
+   * first kills a process during the shortage.
+   */
   description(): Pick<NodeDescription, 'MemoryShortage'> {
     const { clock } = this.#options
     const nowMs = clock.nowMs()
@@ -86,7 +98,7 @@ export class MemoryWatch {
     return numberIn(this.#procText('pressure/memory'), /^some .*avg60=([\d.]+)/m) >= THRASHING.stalledPercent
   }
 
-  /** The first read also gets what has happened while swarmd was stopped. */
+  /** Reads new records from the kernel's log, and returns all known kills. The first read also finds kills from before swarmd's start. */
   #read(): readonly Kill[] {
     const { clock, log, kernelLog = '/dev/kmsg' } = this.#options
     if (this.#file === 'unreadable') return this.#kills
@@ -136,7 +148,7 @@ export class MemoryWatch {
   }
 }
 
-/** NaN without a match */
+/** The number in the pattern's first group; NaN if the pattern does not match. */
 function numberIn(text: string, pattern: RegExp): number {
   return Number(pattern.exec(text)?.[1])
 }

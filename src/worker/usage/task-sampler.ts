@@ -15,7 +15,7 @@ interface Point extends Counters {
 
 /** A rate over a shorter time would be distorted by the CPU scheduler's time slices. */
 export const RATE_MIN_MS = 500
-/** A rate covers at least this time once the task is old enough, however often somebody asks. */
+/** Once a task is this old, its rates are averaged over at least this time, however often it is sampled. */
 const RATE_MS = 5_000
 
 export class TaskSampler {
@@ -23,13 +23,13 @@ export class TaskSampler {
   readonly #countsFromMs: number
   #gauge: Gauge | undefined
   #last: { readonly reading: Reading; readonly roundMs: number } | undefined
-  /** running totals of the uses; the current rates are computed from the first and the last point */
+  /** the task's accumulated usage at its recent samples; the current rates are computed from the first and the last of these points */
   #points: Point[] = []
   #failure: { readonly reason: string; readonly sinceMs: number; readonly lastMs: number } | undefined
   /** Whether the container has exited. The kernel shows this before the engine reports it. */
   #hasEnded = false
 
-  /** @param countsFromMs an earlier process may have counted what a container used before this time */
+  /** @param countsFromMs when this swarmd began to count; an earlier swarmd may already have counted the usage before that time */
   constructor(open: () => Gauge, countsFromMs: number) {
     this.#open = open
     this.#countsFromMs = countsFromMs
@@ -39,7 +39,7 @@ export class TaskSampler {
     return this.#failure ? 0 : (this.#last?.reading.memoryBytes ?? 0)
   }
 
-  /** undefined until two samples are far enough apart, and while the container cannot be read */
+  /** The task's current rates and memory; undefined until two samples are far enough apart, and while the container cannot be read. */
   get values(): UsageValues | undefined {
     const [first, last] = [this.#points[0], this.#points.at(-1)]
     if (!first || !last || this.#failure || last.atMs - first.atMs < RATE_MIN_MS) return undefined
@@ -64,8 +64,9 @@ export class TaskSampler {
   }
 
   /**
-   * @param roundMs when this round of samples began. All intervals end at that time, so that those of different tasks can be added.
-   * @returns undefined after a failure, and for the first reading of a container that is older than `countsFromMs`
+   * Reads the container, and returns what it has used since the previous sample.
+   * @param roundMs when this round of samples began. The intervals of all tasks end at that time, so that they can be added up.
+   * @returns undefined after a failure, and for the first reading of a container that started before `countsFromMs`
    */
   sample(nowMs: number, roundMs: number): Use | undefined {
     try {

@@ -3,7 +3,7 @@
 
 import { USAGE_TIERS } from '../../api/observe/usage-report.ts'
 
-/** AMOUNTS are spread over the steps of an interval. For PEAKS, each step keeps the maximum. */
+/** The fields of a time step. A sample's AMOUNTS are spread over the steps that its interval covers. Of PEAKS, a step keeps the maximum. */
 const AMOUNTS = ['seconds', 'cpuSeconds', 'byteSeconds', 'receivedBytes', 'sentBytes'] as const
 const PEAKS = ['peakBytes', 'taskPeakBytes'] as const
 const FIELDS = [...AMOUNTS, ...PEAKS] as const
@@ -18,7 +18,10 @@ export interface StoredTrack {
   readonly cells: Uint8Array
 }
 
-/** Two more steps: a window ends with an unfinished step, and the leader's steps may be one behind the node's. */
+/**
+ * A ring has this many steps more than its time span needs: a query's window ends with an unfinished step, and the leader's steps may be
+ * one behind the node's.
+ */
 const SPARE_STEPS = 2
 const RINGS = USAGE_TIERS.map(({ stepMs, spanMs }, tier) => ({
   stepMs,
@@ -54,7 +57,7 @@ export class Track {
     return this.#lastMs
   }
 
-  /** `cells` is a view, not a copy, so the next `add` changes it. */
+  /** The track in the form in which it is saved. The result's `cells` is a view, not a copy, so the next `add` changes it. */
   stored(): StoredTrack {
     return { firstMs: this.firstMs, lastMs: this.#lastMs, cells: new Uint8Array(this.#cells.buffer) }
   }

@@ -30,7 +30,10 @@ export interface StoredHistory {
 const [, COARSE] = USAGE_TIERS
 
 export class UsageHistory {
-  /** Its `seconds` say how much of each step the samples cover. Without them, a stopped swarmd would look like idle tasks. */
+  /**
+   * A track whose `seconds` say how much of each time step is covered by samples. Without it, a time in which swarmd was stopped would look
+   * as if the tasks had been idle.
+   */
   readonly watched: Track
   readonly #services: Map<string, OwnedTrack>
   readonly #tasks: Map<string, OwnedTrack>
@@ -76,7 +79,10 @@ export class UsageHistory {
     addTo(this.#services, owner.serviceId, serviceBytes)
   }
 
-  /** Drops the tracks of ended tasks and of services without a sample for a day. Above the limit, also drops services that have left. */
+  /**
+   * Drops the tracks of ended tasks, and of services without a sample for a day. If more than LIMITS.usageServices services remain, it also
+   * drops services that no longer have a task on this node.
+   */
   trim(isUnfinished: (taskId: string) => boolean, nowMs: number): void {
     for (const taskId of this.#tasks.keys()) if (!isUnfinished(taskId)) this.#tasks.delete(taskId)
     for (const [id, { track }] of this.#services) if (nowMs - track.lastMs > COARSE.spanMs) this.#services.delete(id)

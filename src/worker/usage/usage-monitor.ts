@@ -21,7 +21,7 @@ import { type Owner, UsageHistory } from './usage-history.ts'
 import { type ServiceTotals, UsageTotals } from './usage-totals.ts'
 
 export interface HistoryStorage {
-  /** undefined if nothing was written */
+  /** Returns the saved history; undefined if none has been written. */
   read(): Promise<Uint8Array | undefined>
   write(bytes: Uint8Array): Promise<void>
 }
@@ -51,7 +51,10 @@ interface Sampled {
 }
 
 export const SAMPLE_MS = 15_000
-/** A cgroup vanishes with its container, so young tasks are sampled more often: short jobs and crash loops would be missed. */
+/**
+ * The sampling interval for young tasks. It is short because a cgroup vanishes with its container: short jobs and crash loops would
+ * otherwise be missed.
+ */
 const YOUNG_SAMPLE_MS = 1_000
 /** Requests within this time share a sample. */
 const FRESH_MS = 400
@@ -64,7 +67,7 @@ export class UsageMonitor {
   readonly #mutex = new Mutex()
   #tasks: UnfinishedTasks = () => []
   #history: UsageHistory
-  /** the history's axis minus the monotonic clock */
+  /** the offset that turns a time of the monotonic clock into a time on the history's axis */
   #axisMs: number
   #startMs = Infinity
   /** times of the last sample of all tasks, and of the last sample of any task */
@@ -114,7 +117,7 @@ export class UsageMonitor {
     return this.#sample('all')
   }
 
-  /** Takes half a second longer if a task is too new to have a rate. */
+  /** Answers a query of the leader. Takes about half a second longer if one of the tasks is too new to have rates yet. */
   async report(query: UsageQuery, signal: AbortSignal): Promise<UsageReport> {
     const { clock, disks } = this.#options
     const services = new Set(query.services.map(([serviceId]) => serviceId))

@@ -13,11 +13,11 @@ interface Sums extends Pick<Owner, 'name' | 'stack'> {
   readonly lastMs: number
 }
 
-/** Longer than a day, so that a daily job keeps its series. */
+/** How long the sums of a service without samples are kept. It is longer than a day, so that a daily job keeps its Prometheus series. */
 const KEEP_MS = 25 * 3_600_000
 
 export class UsageTotals {
-  /** in the order of their last use */
+  /** the sums of each service, least recently updated first */
   readonly #sums = new Map<string, Sums>()
 
   add({ name, stack }: Owner, use: Counters, nowMs: number): void {
@@ -27,7 +27,10 @@ export class UsageTotals {
     this.#sums.set(key, { name, stack, counters, lastMs: nowMs })
   }
 
-  /** Call this after sampling all tasks at `nowMs`. Services in that sample are always kept, even above the limit. */
+  /**
+   * Drops the sums of services whose last sample is older than KEEP_MS, and the oldest sums above LIMITS.usageServices. Call this after
+   * sampling all tasks at `nowMs`; the services in that sample are never dropped.
+   */
   trim(nowMs: number): void {
     for (const [key, { lastMs }] of this.#sums) {
       if (lastMs === nowMs || (this.#sums.size <= LIMITS.usageServices && nowMs - lastMs <= KEEP_MS)) return

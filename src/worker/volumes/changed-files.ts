@@ -1,6 +1,6 @@
 // rsync skips a file whose size and modification time are equal on both sides. That misses writes within one clock tick, writes through
-// mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may
-// have changed since the last transfer, and the receiver gives its copies of them another time.
+// mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may have
+// changed since the last transfer, and the receiver changes the modification time of its copies of them, so that rsync does not skip them.
 
 import type { Clock } from '../../lib/time/clock.ts'
 import { syncDisk } from './directories.ts'
@@ -21,17 +21,17 @@ export async function markTime(directory: string, clock: Clock): Promise<number>
 
 export interface Pass {
   readonly directory: string
-  /** the `untilMs` of the receiver's last whole transfer; 0 if there was none */
+  /** the time up to which the receiver has all changes, which is the `untilMs` of its last complete transfer; 0 if there was none */
   readonly sinceMs: number
   readonly untilMs: number
-  /** What rsync reads: the directory while tasks write to it, the directory while nothing does, or a clone of it. */
+  /** What rsync reads. `live`: the directory while tasks write to it. `still`: the directory while nothing writes. `clone`: a snapshot. */
   readonly reads: 'live' | 'still' | 'clone'
 }
 
 interface Memory {
-  /** by path */
+  /** the volume's folders as the last scan has found them, by path */
   folders: ReadonlyMap<string, KnownFolder>
-  /** the latest `untilMs` of any pass */
+  /** the latest `untilMs` of all transfers of this volume */
   latestMs: number
 }
 
@@ -50,7 +50,8 @@ export class ChangedFiles {
     memory.latestMs = Math.max(earlierMs, untilMs)
     const look = async (isReadNext: boolean): Promise<Scan> => {
       const scan = await scanTree(directory, isReadNext || reads === 'clone' ? sinceMs : 0, memory.folders, signal)
-      // Folders count as seen by this pass only if rsync reads after the scan, and no other pass with this or a later time has run.
+      // A newly found folder counts as known from this transfer's `untilMs` on only if rsync reads after this scan, and no other transfer
+      // with the same or a later `untilMs` has run. Otherwise it counts as known only to later transfers.
       const isFirst = isReadNext && earlierMs < untilMs && memory.latestMs === untilMs
       memory.folders = remembered(scan.inodes, memory.folders, isFirst ? untilMs : memory.latestMs + 1)
       return scan

@@ -1,6 +1,6 @@
-// The copies of volumes on a node's disk. Each volume has a directory, with `incoming` for the unfinished copy and a numbered directory for
-// each complete one. These hold `data` (the files), `since` (the time up to which they have all changes) and, if complete, `lineage`. A
-// transfer never touches the current copy: it updates the previous one.
+// The copies of volumes on a node's disk. Each volume has a directory, with the subdirectory `incoming` for the unfinished copy and a
+// numbered one for each complete copy. Each subdirectory holds `data` (the files), `since` (the time up to which the files have all
+// changes) and, if the copy is complete, `lineage`. A transfer never touches the newest complete copy: it updates the one before it.
 
 import { existsSync } from 'node:fs'
 import { mkdir, rename, rm } from 'node:fs/promises'
@@ -61,7 +61,8 @@ export class CopyStore {
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
     const [stamp, since, mark] = await readSince(sinceFile)
-    // A copy by an older swarmd may have missed a renamed folder. All files are then compared, but not while tasks are paused.
+    // A copy that an older swarmd has made may have missed a renamed folder, and lacks the mark `exact`. All of its files are then
+    // compared, but only in a pass during which the volume's tasks keep running.
     let isExact = mark === 'exact'
     let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
     await rm(join(incoming, 'lineage'), { force: true })
@@ -117,7 +118,10 @@ export class CopyStore {
     if ((await this.#generations(id)).length === 0) await removeTree(directory)
   }
 
-  /** Generations after `keep` stay too, because the command may come from a leader that does not know the current one. */
+  /**
+   * Prepares the directory `incoming` for a transfer, from a copy older than generation `keep` if one can be reused. Generation `keep` and
+   * all later ones stay, because the command may come from a leader that does not know the newest generation.
+   */
   async #prepare(id: string, keep: number): Promise<string> {
     const directory = this.#directory(id)
     const incoming = join(directory, 'incoming')
@@ -129,7 +133,7 @@ export class CopyStore {
     return incoming
   }
 
-  /** Renames the copy first, so that a half-deleted copy never looks whole. */
+  /** Deletes a copy. It is renamed first, so that a half-deleted copy is never taken for a complete one. */
   async #discard(directory: string, generation: number): Promise<void> {
     const discarded = join(directory, 'discarded')
     await removeTree(discarded)
@@ -155,7 +159,10 @@ export class CopyStore {
   }
 }
 
-/** Returns nothing for a damaged file, so that the next copy compares all files. With a wrong time, it would skip changed files. */
+/**
+ * Reads the fields of a `since` file. Returns none if the file is damaged, so that the next transfer compares all files: with a wrong time,
+ * it would skip changed files.
+ */
 async function readSince(path: string): Promise<readonly string[]> {
   const text = await textIn(path)
   return checked(text).kind === 'damaged' ? [] : text.split(' ')

@@ -7,7 +7,7 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { runProgram } from './program.ts'
 
-/** A copy stops before the disk is full, because the node's containers and its manager need the disk too. */
+/** The disk space that a copy must leave free, because the node's containers and its manager need the disk too. */
 const RESERVE = { share: 0.05, maxBytes: 1024 ** 3 }
 const SPACE_CHECK_MS = 100
 
@@ -20,7 +20,7 @@ export async function removeTree(path: string): Promise<void> {
   if (existsSync(path)) await runProgram('rm', ['-rf', '--one-file-system', '--', path])
 }
 
-/** `to` must be absent or empty. The whole tree appears there atomically. */
+/** Moves a directory tree, also across file systems. `to` must be absent or empty; the whole tree appears there atomically. */
 export async function moveTree(from: string, to: string): Promise<void> {
   try {
     await rename(from, to)

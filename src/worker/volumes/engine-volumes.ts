@@ -37,9 +37,9 @@ import { VolumeReport } from './volume-report.ts'
 
 export interface EngineVolumesOptions {
   readonly engine: EngineClient
-  /** for small files that have to be written even when the disk is full */
+  /** a directory for small files that have to be written even when the disk is full */
   readonly runDirectory: string
-  /** undefined: after a crash, only the next start resumes paused containers */
+  /** resumes paused containers if swarmd dies during a copy; undefined: they stay paused until swarmd starts again */
   readonly pauseGuard?: PauseGuard
   readonly clock: Clock
   readonly random: Random
@@ -51,7 +51,7 @@ interface Held {
   readonly files: string
   readonly untilMs: number
   readonly lineage?: Lineage | undefined
-  /** set only if containers stay paused while the files are read */
+  /** tells when all held volumes have been read; set only if containers stay paused while the files are read */
   readonly readers?: PauseReaders | undefined
 }
 
@@ -74,7 +74,7 @@ export class EngineVolumes implements NodeVolumes {
   readonly #catalog: VolumeCatalog
   readonly #report: VolumeReport
   readonly #scope = new Scope()
-  /** by id of the volume */
+  /** the volumes that a `hold` command currently keeps unchanged, by id */
   readonly #held = new Map<string, Held>()
   readonly #mutex = new KeyedMutex()
   #opened: Promise<Disk> | undefined
@@ -127,7 +127,7 @@ export class EngineVolumes implements NodeVolumes {
       this.#report.withLineages(await this.#catalog.list(signal), command),
     )
     const volumes = await this.#report.withSizes(found, maxSizeAgeMs, signal)
-    if (maxSizeAgeMs === 0) this.#rsync = '' // a user asks, who may just have changed it
+    if (maxSizeAgeMs === 0) this.#rsync = '' // a user is asking, and may just have installed another rsync
     const problem = await this.problem()
     const disk = await this.#opened
     const space = disk && (await statfs(disk.scratch))
@@ -191,7 +191,7 @@ export class EngineVolumes implements NodeVolumes {
 
   async send({ volume, sinceMs, isMove }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#options
-    // Check this early. Otherwise the move would stop the tasks first, and only then fail.
+    // Refuse a move now if a container outside any task writes to the volume. Otherwise the move would stop the tasks, and only then fail.
     if (isMove) await this.#containers.requireUnwritten([volume.name], 'except by tasks')
     const directory = await this.#catalog.directoryOf(volume)
     const held = this.#held.get(volume.id)
@@ -304,7 +304,9 @@ export class EngineVolumes implements NodeVolumes {
     })
   }
 
-  /** Stores the volume's next state before the pause, and returns the lineage of the copy. */
+  /**
+   * Records in the volume's lineage that a copy is taken, and returns the lineage for that copy. Call this before containers are paused.
+   */
   async #capture(
     name: string,
     { holders, history }: { readonly holders: Lineage['holders'] | undefined; readonly history: string | undefined },
@@ -354,7 +356,7 @@ export class EngineVolumes implements NodeVolumes {
       return await this.#containers.whileStill(names, maxPauseMs, pausedFile, work)
     } finally {
       dismiss?.()
-      this.#resume(pausedFile) // the engine may have been away when the pause ended
+      this.#resume(pausedFile) // tries again if the engine did not answer when the pause ended
     }
   }
 

@@ -1,4 +1,5 @@
-// The kernel's freezer of a container, for the one case in which the engine cannot resume it (volume-containers.ts).
+// Freezes and thaws a container directly through its cgroup, for the one case in which the engine cannot unpause it (see `#resumeOne` in
+// volume-containers.ts).
 
 import { readFile, writeFile } from 'node:fs/promises'
 import { namesIn } from './directories.ts'
@@ -7,10 +8,10 @@ const ROOT = '/sys/fs/cgroup'
 
 /** Returns a function that freezes or thaws the container; undefined if no process of it is found. */
 export async function freezerOf(containerId: string): Promise<((isFrozen: boolean) => Promise<void>) | undefined> {
-  // A container with an init system has child cgroups, so the path is cut after the container's own.
+  // The pattern ends at the container's own cgroup, because a container with an init system has child cgroups.
   const path = `(/(?:.*?/)?[^/\\n]*${containerId}[^/\\n]*)`
   for (const pid of (await namesIn('/proc')).filter((name) => /^\d+$/.test(name))) {
-    const groups = await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') // the process has ended
+    const groups = await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') // the process may have ended
     if (!groups.includes(containerId)) continue
     const [, first] = new RegExp(`^\\d+:freezer:${path}`, 'm').exec(groups) ?? []
     if (first) return (isFrozen) => writeFile(`${ROOT}/freezer${first}/freezer.state`, isFrozen ? 'FROZEN' : 'THAWED')

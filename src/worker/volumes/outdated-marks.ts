@@ -1,4 +1,4 @@
-// Gives files a time that makes rsync send them again, see changed-files.ts.
+// Marks files as outdated: gives them a modification time that makes rsync send them again (see changed-files.ts).
 
 import type { Stats } from 'node:fs'
 import { lstat, lutimes, rm } from 'node:fs/promises'
@@ -18,7 +18,7 @@ export async function markOutdated(directory: string, paths: Uint8Array): Promis
   const pathOf = (names: readonly string[]): Buffer =>
     Buffer.concat([Buffer.from(directory), Buffer.from(`/${names.join('/')}`, 'latin1')])
   const folders = new Map<string, boolean>([['', true]])
-  // The copy may have a link where the volume has a folder now. No link is followed, because it may lead out of the copy, or in a circle.
+  // The copy may have a symlink where the volume now has a folder. Symlinks are not followed: they may lead out of the copy, or in a loop.
   const isFolder = async (names: readonly string[]): Promise<boolean> => {
     const key = names.join('/')
     const is = folders.get(key) ?? (await statsOf(names))?.isDirectory() === true
@@ -32,7 +32,7 @@ export async function markOutdated(directory: string, paths: Uint8Array): Promis
     // Validate the path, since it comes from another node.
     const stats = names.some((name) => ['', '.', '..'].includes(name)) ? undefined : await statsOf(names)
     if (stats?.isFile()) await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
-    // rsync 3.2.7 fails if it has to replace a folder by a hard link.
+    // The path is a file in the volume but a folder in the copy. Remove it: rsync 3.2.7 fails to replace a folder by a hard link.
     else if (stats?.isDirectory()) await rm(pathOf(names), { recursive: true })
   }
 }

@@ -17,13 +17,19 @@ export interface PauseGuard {
   readonly engine: string
 }
 
-/** The values are passed in the environment, so that killing swarmd by its name does not also kill this shell. */
+/**
+ * The guard's shell script. Its values are passed in the environment, not as arguments, so that a kill of all processes with `swarmd` in
+ * their command line spares this shell.
+ */
 const SCRIPT = `timeout "$LIMIT" cat; [ ! -e "$PAUSED" ] || exec "$NODE" "$PROGRAM" ${RESUME_COMMAND} "$ENGINE" "$PAUSED"`
 /** The guard waits this much longer than the pause's limit, since a working swarmd ends the pause itself. */
 const MARGIN_MS = 5_000
 const RETRY_MS = 1_000
 
-/** @returns the function to call when the pause has ended */
+/**
+ * Starts the shell that guards one pause.
+ * @returns the function to call when the pause has ended
+ */
 export function guardPause(
   { program, engine }: PauseGuard,
   pausedFile: string,

@@ -4,7 +4,7 @@ import { CodedError } from '../../lib/errors.ts'
 
 export class PauseReaders {
   readonly finished: Promise<void>
-  /** ids of volumes */
+  /** ids of the volumes that have not been read yet */
   readonly #unread: Set<string>
   #finish: () => void = () => {}
   #reading = 0
@@ -17,8 +17,9 @@ export class PauseReaders {
   }
 
   /**
-   * Returns the function to call, once, when the volume has been read. After a reader has failed, only the leader ends the pause.
-   * @throws {CodedError} WRITERS_CHANGED if the pause is over, because a late command of a former leader has read the volume
+   * Call this before reading a volume, and call the returned function once when the volume has been read. If reading fails, `finished`
+   * never resolves, and the leader has to end the pause.
+   * @throws {CodedError} WRITERS_CHANGED if the pause is already over, because a late command of a former leader has read the volume
    */
   begin(volumeId: string): () => void {
     if (this.#isOver()) throw new CodedError('WRITERS_CHANGED', 'the pause has ended before the copy began')

@@ -1,5 +1,5 @@
-// Runs the programs that read and write volumes. Programs do this work, because they keep all attributes of files, take any bytes as
-// file names, and do not block swarmd.
+// Runs the external programs that read and write volumes, such as rsync and tar. Unlike code in swarmd, they keep all attributes of files,
+// accept any bytes in file names, and do not block swarmd's event loop.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import type { FileHandle } from 'node:fs/promises'

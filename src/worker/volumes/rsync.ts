@@ -14,8 +14,8 @@ const FILES_VANISHED = 24
 const PARTIAL_TRANSFER = 23
 
 /**
- * Not `--inplace`, which would write through hard links that the source no longer has. Without the second `--xattrs`, rsync leaves out the
- * attributes in which `rsync --fake-super` stores owners and modes.
+ * The receiver's flags. `--inplace` is not used: it would write through hard links that the source no longer has. `--xattrs` is given
+ * twice, or rsync would leave out the attributes in which `rsync --fake-super` stores owners and modes.
  */
 const FLAGS =
   '--archive --hard-links --acls --xattrs --xattrs --sparse --numeric-ids --delete --partial --modify-window=-1 --no-inc-recursive --info=progress2 --no-human-readable --outbuf=N --blocking-io'.split(
@@ -32,7 +32,10 @@ export async function rsyncVersion(): Promise<string> {
   throw new CodedError('PROGRAM_MISSING', `rsync ${version} is too old: ${OLDEST_VERSION} or later is needed`)
 }
 
-/** The receiver decides whether the transfer is complete. @param configFile an unused path */
+/**
+ * Runs the sending end of rsync. A normal return does not prove that the transfer is complete: only the receiver decides that.
+ * @param configFile an unused path, at which rsync's configuration is written
+ */
 export async function sendTree(
   directory: string,
   configFile: string,
@@ -97,7 +100,7 @@ export async function receiveTree(
   let percent = -1
   child.stdout.on('data', (chunk: Buffer) => {
     const last = [...chunk.toString('latin1').matchAll(/\r\s*(\d+)\s+(\d+)%([^\r]*)/g)].at(-1)
-    // rsync prints a line each second, and another one with `xfr` after each file.
+    // rsync prints a progress line each second, and one with `xfr` after each file. The latter is skipped unless the percentage is new.
     if (!last || (Number(last[2]) === percent && last[3]?.includes('xfr'))) return
     percent = Number(last[2])
     onProgress({ bytes: Number(last[1]), percent })
@@ -105,7 +108,7 @@ export async function receiveTree(
   await ended
 }
 
-/** A backslash escapes only in a pattern that has a wildcard. */
+/** The filter rule that makes rsync skip this path. Backslashes escape only in a pattern with a wildcard, so other paths stay unescaped. */
 function skipRule(path: string): string {
   return `-p /${/[*?[]/.test(path) ? path.replace(/[*?[\\]/g, '\\$&') : path}\0`
 }

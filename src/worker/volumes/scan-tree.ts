@@ -6,21 +6,24 @@ import { hasHoles } from './blocks/data-ranges.ts'
 import { LARGE_FILE_TESTS, MAX_LARGE_FILES, MAX_PATH_BYTES } from './blocks/patch.ts'
 import { startProgram } from './program.ts'
 
-/** With a longer list, all files are compared. */
+/** The size limit for the list of changed files. If the list would be longer, all files are compared instead. */
 const MAX_LIST_BYTES = 8 * 1024 * 1024
-/** Further folders are not remembered. */
+/** The most folders whose inodes are remembered between scans. */
 export const MAX_FOLDERS = 100_000
 
 export interface KnownFolder {
   readonly inode: string
-  /** Every transfer with this `untilMs` or a later one has found the inode at the folder's path. */
+  /** Every transfer whose `untilMs` is this time or later has found the folder's path with this same inode. */
   readonly fromMs: number
 }
 
 export interface Scan {
-  /** see `Changes.paths` */
+  /** the files that may have changed, in the format of `Changes.paths`; undefined: all files */
   readonly paths: Uint8Array | undefined
-  /** The files that are compared block by block. A first pass has nothing to compare, so it lists only files with holes. */
+  /**
+   * The large files to compare block by block. In a first transfer the receiver has nothing to compare, so only files with
+   * holes are listed.
+   */
   readonly largeFiles: readonly string[]
   /** inode numbers of the folders, by path */
   readonly inodes: ReadonlyMap<string, string>
@@ -34,7 +37,7 @@ export async function scanTree(
   signal: AbortSignal,
 ): Promise<Scan> {
   const newer = ['-newerct', `@${(sinceMs / 1000).toFixed(3)}`]
-  // A record begins with its type, in upper case if the inode has changed.
+  // Each record that find prints begins with a letter for its type, in upper case if the ctime is later than `sinceMs`.
   const print = (type: string, fields: string): readonly string[] => [
     '(',
     ...newer,
@@ -74,7 +77,7 @@ class Walk {
   readonly #inodes = new Map<string, string>()
   /** by depth: whether the inodes of the current folder and of those above it have changed */
   readonly #changed: boolean[] = []
-  /** undefined: all files */
+  /** the paths of the changed files so far; undefined if all files count as changed */
   #paths: string[] | undefined
   #sizeBytes = 0
   readonly #large = { changed: [] as string[], unchanged: [] as string[] }
@@ -121,7 +124,8 @@ class Walk {
     if (!hasChanged || this.#changed[depth - 1] === false || this.#isInRenamed(path)) return
     const known = this.#known.get(path)
     const hasStayed = known?.inode === inode && known.fromMs <= this.#sinceMs
-    // A new file sets a folder's ctime and mtime, a rename only its ctime. That reveals a folder moved away and back between scans.
+    // A new file sets both the ctime and the mtime of its folder, while renaming the folder sets only its ctime. So different times reveal
+    // a folder that was moved away and back between two scans.
     if (hasStayed && (depth === 0 || changedAt === modifiedAt)) return
     if (depth === 0) this.#paths = undefined
     else this.#renamed = `${path}/`

@@ -58,7 +58,7 @@ export class VolumeCatalog {
     this.#marks = options.marks
   }
 
-  /** @param signal ends the wait for the engine, which asks every plugin and waits 15 s for a silent one */
+  /** @param signal aborts the request, which can take long: the engine asks every volume plugin, and waits 15 s for a silent one */
   async list(signal: AbortSignal): Promise<readonly CatalogVolume[]> {
     const { Volumes }: { Volumes: readonly EngineVolume[] | null } = await this.#engine.docker(signal).listVolumes()
     const found: CatalogVolume[] = []
@@ -170,7 +170,10 @@ export class VolumeCatalog {
     return hasData
   }
 
-  /** Recreates a kept volume from an older swarmd with options (see `#create`). At every step, the data is in some kept volume. */
+  /**
+   * Protects a kept volume (one that preserves replaced data) from `volume prune`, if an older swarmd has created it without the options
+   * that `#create` sets. The data moves to an interim volume and back, so that it is in some kept volume at every step.
+   */
   async #protect(volume: EngineVolume): Promise<EngineVolume> {
     const { Name, Mountpoint } = volume
     if (isProtected(volume) || !isReadable(volume) || (await isEmpty(Mountpoint))) return volume
@@ -186,7 +189,7 @@ export class VolumeCatalog {
     await mkdir(Mountpoint, { recursive: true })
     await this.#marks.clear(Mountpoint)
     await syncDisk(Mountpoint)
-    // 409: the empty volume stays while ended containers refer to it. Removing those would lose their logs.
+    // 409 is tolerated: the empty volume stays while ended containers refer to it, because removing them would lose their logs.
     await this.#delete(Name, [404, 409])
   }
 
@@ -208,7 +211,10 @@ export class VolumeCatalog {
     return this.#engine.docker().getVolume(encodeURIComponent(name))
   }
 
-  /** The engine's `volume prune` skips volumes with options. So a kept volume gets harmless options: a bind mount of itself. */
+  /**
+   * Creates a volume. A kept volume (one that preserves replaced data) gets harmless driver options, a bind mount of its own directory,
+   * because the engine's `volume prune` skips volumes with options.
+   */
   async #create(Name: string, Labels: Labels): Promise<EngineVolume> {
     const isKept = Labels[KEPT_LABEL] !== undefined
     const DriverOpts = isKept

@@ -57,7 +57,9 @@ export class VolumeContainers {
     if (writer) throw new CodedError('CONFLICT', `the container ${nameOf(writer)} writes to the volume: stop it first`)
   }
 
-  /** The engine refuses to remove a volume while a container refers to it, even an ended one. */
+  /**
+   * Removes the exited task containers that refer to the volume, because the engine refuses to remove a volume while any container does.
+   */
   async removeEndedTasks(name: string): Promise<void> {
     for (const { Id, State, Labels } of await this.#list([name])) {
       if (State === 'exited' && Labels?.[TASK_ID_LABEL]) await this.#engine.docker().getContainer(Id).remove()
@@ -136,8 +138,8 @@ export class VolumeContainers {
   }
 
   /**
-   * If a pause coincides with the start of an exec, such as a health check, that start is frozen while it holds a container lock. The
-   * engine then never answers again about the container, unless the cgroup is thawed directly.
+   * Unpauses a container, and thaws its cgroup directly if the engine does not answer. That happens if the pause has coincided with the
+   * start of an exec, such as a health check: the exec is then frozen while the engine holds the container's lock.
    */
   async #resumeOne(id: string): Promise<void> {
     const unpausing = this.#unpause(id)
@@ -149,7 +151,7 @@ export class VolumeContainers {
     const freeze = isStuck ? await freezerOf(id) : undefined
     if (!freeze) return void (await unpausing)
     this.#log.warn({ containerId: id }, 'the engine does not resume a container after a copy, thawing it directly')
-    // Each of these fails if the container has ended meanwhile.
+    // This and the later calls of `freeze` fail if the container has ended meanwhile, which is harmless.
     await freeze(false).catch(() => {})
     if (await unpausing) return
     // The engine still considers the container paused, and only a successful unpause changes that. So freeze it again first.
@@ -189,7 +191,7 @@ export class VolumeContainers {
     }
   }
 
-  /** One string for each writer that has ever run. The string changes if the container runs again. */
+  /** Returns a fingerprint of each container that can write to the volumes and has ever run. It changes if the container runs again. */
   async #starts(names: readonly string[]): Promise<ReadonlySet<string>> {
     const started = (await this.#writers(names)).filter(({ State }) => State !== 'created' && State !== 'removing')
     if (started.some(({ State }) => State === 'running' || State === 'restarting')) throw disturbed()

@@ -32,7 +32,7 @@ export class VolumeMarks {
     this.#random = random
   }
 
-  /** Empty if the volume has none. If the stamp's file is lost or damaged, the stamp is taken from an intact lineage file. */
+  /** The volume's stamp; empty if it has none. If the stamp's file is lost or damaged, the stamp is taken from an intact lineage file. */
   async stampOf(directory: string): Promise<string> {
     const [stored, text] = await Promise.all([textIn(stampFile(directory)), textIn(lineageFile(directory))])
     if (checked(text).kind !== 'intact') return stored
@@ -40,14 +40,15 @@ export class VolumeMarks {
     return isRemnant(stored, stamp) ? stamp : stored
   }
 
-  /** Creates a stamp if the volume has none. undefined if that fails, for example on a full disk. */
+  /** Reads the volume's lineage, and first gives the volume a stamp if it has none. undefined if that fails, for example on a full disk. */
   read(volume: MarkedVolume): Promise<Lineage | undefined> {
     return this.update(volume, (lineage) => lineage)
   }
 
   /**
-   * @param change may be called twice, and the last result counts
-   * @returns the new lineage; undefined if the volume cannot have one
+   * Changes the volume's lineage, and stores it.
+   * @param change computes the new lineage; it may be called twice, and then the second result counts
+   * @returns the new lineage; undefined if it could not be stored
    */
   update(
     { name, directory, isKept }: MarkedVolume,
@@ -65,19 +66,22 @@ export class VolumeMarks {
     })
   }
 
-  /** Records writes since the last copy that came from outside any task. Call it before deciding that other data has all writes. */
+  /**
+   * Looks for files that have changed since the volume was last copied, and records a change in the lineage. This finds writes that came
+   * from outside any task. Call it before deciding that other data contains all writes of this volume.
+   */
   settle(volume: MarkedVolume, stillAt: string): Promise<Lineage | undefined> {
     return this.update(volume, async (lineage) => {
       if (lineage.stillAt === '') return lineage
       const sinceMs = parseTime(lineage.stillAt)
-      // If `stillAt` is in the future, no file can be newer, so assume that the volume has changed.
+      // If the lineage's `stillAt` is in the future, no file can be newer than it, so assume that the volume has changed.
       const isChanged =
         sinceMs > parseTime(stillAt) + CLOCKS_DIFFER_MS || (await hasChangedSince(volume.directory, sinceMs))
       return isChanged ? { ...changed(lineage), stillAt } : lineage
     })
   }
 
-  /** The lineage is written first, because it takes effect only once the stamp matches. */
+  /** Stores a lineage and its stamp. The lineage is written first, because it takes effect only once the stamp's file matches it. */
   write(directory: string, lineage: Lineage): Promise<void> {
     return this.#mutex.run(directory, async () => {
       await writeLineage(lineageFile(directory), lineage)
@@ -86,7 +90,7 @@ export class VolumeMarks {
     })
   }
 
-  /** The lineage is deleted first, because `stampOf` would restore the stamp from it. */
+  /** Deletes the lineage and the stamp. The lineage goes first, because `stampOf` would otherwise restore the stamp from it. */
   clear(directory: string): Promise<void> {
     return this.#mutex.run(directory, async () => {
       for (const file of [lineageFile(directory), stampFile(directory)]) await rm(file, { force: true })

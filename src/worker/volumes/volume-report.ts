@@ -13,7 +13,7 @@ import { VolumeSizes } from './volume-sizes.ts'
 
 /** A file that has changed within this time probably changes during the next copy too. */
 const BUSY_MS = 300_000
-/** The leader waits 15 s for the whole list. */
+/** The time limit for finding recently changed files. It is short, because the leader waits only 15 s for the whole list of volumes. */
 const MEASURE_WITHIN_MS = 5_000
 /** The clock is trusted after this time. A machine that boots with a date in the past has usually corrected it by then. */
 const BELIEVED_AFTER_MS = 300_000
@@ -46,7 +46,8 @@ export class VolumeReport {
       const marked = markedOf(volume)
       if (lineage && written.has(volume.name))
         lineage = await marks.update(marked, (own) => confirmed(own, history, at))
-      // The true time is unknown, so use the current one. That is safe: data that seems too new only makes a user choose.
+      // A `writtenAt` in the future is wrong, and the true time is unknown, so use the current time. That is safe: if the data seems newer
+      // than it is, the worst result is that a user is asked to choose between volumes.
       if (lineage && this.#isFromTheFuture(parseTime(lineage.writtenAt)) && this.#time.provesAge(BELIEVED_AFTER_MS))
         lineage = await marks.update(marked, (own) => ({ ...own, writtenAt: at }))
       if (lineage && maxSizeAgeMs === 0 && marked.isKept) lineage = await marks.settle(marked, at)
@@ -66,7 +67,10 @@ export class VolumeReport {
     }))
   }
 
-  /** By name, for volumes that could be read in time: the recently changed bytes of those in use, and the last write of the others. */
+  /**
+   * Details for the list, by volume name: how many bytes have changed recently if the volume is in use, and otherwise its lineage with the
+   * time of the last write. Volumes that cannot be read within MEASURE_WITHIN_MS are left out.
+   */
   async #recentChanges(
     volumes: readonly CatalogVolume[],
     signal: AbortSignal,
@@ -90,7 +94,10 @@ export class VolumeReport {
     return found
   }
 
-  /** Only the files show when a writer stopped, for example in a power cut. A user needs that time to choose between two volumes. */
+  /**
+   * Updates the lineage's `writtenAt` from the times of the volume's files. Only they show when a writer stopped, for example in a power
+   * cut. A user needs that time to choose between two volumes.
+   */
   async #withLastWrite(volume: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
     const { directory, lineage } = volume
     const lastMs = lineage && (await lastChangeSince(directory, parseTime(lineage.writtenAt) || 0, signal))

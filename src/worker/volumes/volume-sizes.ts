@@ -14,7 +14,7 @@ export class VolumeSizes {
     this.#clock = clock
   }
 
-  /** -1 if unknown */
+  /** The last measured size of the directory, in bytes; -1 if unknown. */
   of(directory: string): number {
     return this.#known.get(directory)?.sizeBytes ?? -1
   }

@@ -16,16 +16,16 @@ import { Checksum, type LargeFile, MAX_LARGE_FILES, parseFile, parseRun, runsOf 
 import { PatchedFile } from './patched-file.ts'
 
 const PROGRESS_STEP_BYTES = 32 * 1024 * 1024
-/** For progress reports. Each stage takes about a third of a file's time. */
+/** The stages in which a file is received, for progress reports. Each takes about a third of the file's time. */
 const STAGES = ['digests', 'patch', 'check'] as const
 const XARGS_COMMAND_FAILED = 123
 
 export interface BlockReceiverOptions extends ReceiveOptions {
   readonly directory: string
-  /** the files of the last complete copy, to reuse blocks from; undefined if there is no time for that */
+  /** The directory of the last complete copy, from which blocks are reused. undefined if there is no time for that: the volume is held. */
   readonly lastCopy: string | undefined
   readonly digests: CopyDigests
-  /** a path outside of `directory`, on its file system */
+  /** a temporary file that saves a patched file's attributes; it must be outside of `directory`, but on the same file system */
   readonly attributesFile: string
 }
 
@@ -36,7 +36,7 @@ export class BlockReceiver {
   /** how many of the files are patched and verified */
   #finished = 0
   #current: PatchedFile | undefined
-  /** the sizes of all files so far, and of the finished ones */
+  /** for progress reports: the total size of the files announced so far, the size of the finished files, and the last reported value */
   readonly #bytes = { all: 0, finished: 0, shown: 0 }
 
   constructor(bytes: Duplex, options: BlockReceiverOptions) {
@@ -47,13 +47,14 @@ export class BlockReceiver {
   /** Makes the directory equal to the sender's. @throws {CodedError} COPY_DIFFERS */
   async run(): Promise<void> {
     const { directory, digests, comparesAll, isLive, attributesFile } = this.#options
-    // Not with rsync's `--ignore-times`, which would also apply to the large files.
+    // Mark the files instead of using rsync's `--ignore-times`, which would make rsync compare the large files too.
     if (comparesAll) await markAllOutdated(directory, this.#options.signal)
     try {
       await this.#frames.write(frameOf('key', [digests.key.export()]))
       await this.#takeUntil('rsync', undefined)
       await this.#setTimes()
-      // In a live pass, exclude the large files, or rsync would resend those that changed again. The last pass sets their attributes.
+      // While containers still write to the source (`isLive`), rsync must skip the large files, or it would resend those that have changed
+      // again. Their attributes are then set by the last pass, in which the source is still.
       const skipped = isLive ? this.#files.map(({ path }) => path) : []
       await this.#frames.carry((bytes, signal) =>
         receiveTree(directory, bytes, { ...this.#options, comparesAll: false, skipped, signal }),
@@ -61,7 +62,7 @@ export class BlockReceiver {
       await this.#takeUntil('end', attributesFile)
       if (this.#finished < this.#files.length) throw malformed('no patch for a file')
     } catch (error) {
-      // The unfinished files already have their final size and time, so the next transfer would skip them unless they are marked.
+      // The unfinished files already have their final size and time. Mark them as outdated, or the next transfer would skip them.
       const paths = this.#files.slice(this.#finished).map(({ path }) => `${path}\0`)
       await markOutdated(directory, Buffer.from(paths.join(''), 'latin1'))
       throw error
@@ -108,7 +109,10 @@ export class BlockReceiver {
     }
   }
 
-  /** Fills a new file from the last complete copy. The unfinished copy is older, so the file would otherwise be sent a second time. */
+  /**
+   * Fills a new file with its content in the last complete copy. The unfinished copy is made from an older copy, so it can lack a file that
+   * this node has already received.
+   */
   async #fill(file: FileHandle, large: LargeFile, lastCopy: string): Promise<void> {
     const { digests, signal } = this.#options
     const known = await openInside(lastCopy, large.path, constants.O_RDONLY).catch(() => undefined)
@@ -125,7 +129,10 @@ export class BlockReceiver {
     }
   }
 
-  /** Reads the whole file again, so the check depends neither on the comparison nor on the patch. */
+  /**
+   * Verifies a patched file against the sender's checksum. It reads the whole file again, so it also finds errors in
+   * comparing and patching.
+   */
   async #finish(patched: PatchedFile, large: LargeFile, expected: Buffer): Promise<void> {
     const { path, sizeBytes } = large
     const { digests, signal } = this.#options
@@ -145,7 +152,10 @@ export class BlockReceiver {
     await patched.file.close()
   }
 
-  /** Uses `touch`, since Node.js cannot set nanoseconds. If a time cannot be set, rsync compares that file too. */
+  /**
+   * Gives the large files the sender's modification times, so that rsync skips them. Uses `touch`, since Node.js cannot set nanoseconds. A
+   * failure is harmless: rsync then compares that file too.
+   */
   async #setTimes(): Promise<void> {
     const { directory, signal } = this.#options
     const words = this.#files.flatMap(({ path, modified }) => [
@@ -171,7 +181,10 @@ function positionOf(blocks: readonly Block[]): number {
   return blocks[0]!.index * BLOCK_BYTES
 }
 
-/** Opens the copy's file, after removing whatever blocks its path. That includes a hard-linked file: a patch would change all names. */
+/**
+ * Opens or creates a file in the copy, after removing whatever is in the way on its path. A file with several hard links is removed too,
+ * because a patch would change it under all of its names.
+ */
 async function makeFile(directory: string, path: string): Promise<FileHandle> {
   const names = path.split('/')
   let exists = false

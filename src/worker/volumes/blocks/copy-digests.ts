@@ -1,4 +1,5 @@
-// The digests of the large files in an unfinished copy. They are read from the disk for each transfer, so nothing stored can be wrong.
+// Computes the block digests of the large files in an unfinished copy. They are computed from the files for each transfer and never stored,
+// so they cannot be out of date.
 
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { constants } from 'node:fs'
@@ -9,21 +10,24 @@ import { BLOCK_BYTES, type Block, DIGEST_BYTES, KEY_BYTES, MAX_DIGESTS_BYTES, re
 import { openInside } from './open-inside.ts'
 import { LARGE_FILE_TESTS } from './patch.ts'
 
-/** A file that was written this long before the last pass will probably be written again. */
+/** A file that was written within this time before the previous transfer has probably been written again since. */
 const BUSY_MS = 300_000
 
 type OnBlocks = (blocks: readonly Block[]) => void
 
 export class CopyDigests {
   readonly key: KeyObject
-  /** by path */
+  /** the digests that `anticipate` has computed, by the file's path */
   readonly #ready = new Map<string, Buffer>()
 
   constructor(random: Random) {
     this.key = createSecretKey(random.bytes(KEY_BYTES))
   }
 
-  /** Precomputes the digests of recently written files, to shorten the pause. @param sinceMs on the sender's clock, like file times */
+  /**
+   * Computes the digests of recently written files in advance, to shorten the pause of the sender's containers.
+   * @param sinceMs the time of the previous transfer, on the sender's clock, as the files' times are
+   */
   async anticipate(directory: string, sinceMs: number, signal: AbortSignal): Promise<void> {
     const tests = [...LARGE_FILE_TESTS, '-newermt', `@${Math.floor((sinceMs - BUSY_MS) / 1000)}`]
     const { child, ended } = startProgram('find', [`${directory}/`, ...tests, '-printf', '%P\\0'], { signal })
@@ -47,9 +51,12 @@ export class CopyDigests {
     }
   }
 
-  /** Returns the file's digests. A file with more blocks than the limit is truncated, so that the rest is sent again. */
+  /**
+   * Returns the digests of the file's blocks. If they reach MAX_DIGESTS_BYTES, the file is truncated after the last block that has a
+   * digest, so that the sender sends the rest again.
+   */
   async of(path: string, file: FileHandle, onBlocks: OnBlocks, signal: AbortSignal): Promise<Buffer> {
-    const isEmpty = (await file.stat()).size === 0 // also if it has just replaced the file that was read
+    const isEmpty = (await file.stat()).size === 0 // a new, empty file may have replaced the one that `anticipate` has read
     const digests = isEmpty ? Buffer.alloc(0) : (this.#ready.get(path) ?? (await this.#read(file, onBlocks, signal)))
     this.#ready.delete(path)
     if (digests.length === MAX_DIGESTS_BYTES)

@@ -4,11 +4,14 @@
 import { type FileHandle, statfs } from 'node:fs/promises'
 import { FILE_ARGUMENT, startProgram } from '../program.ts'
 
-/** Smaller holes are read faster than tar starts. */
+/** Holes are looked for only if they add up to this size. Reading smaller ones takes less time than starting tar. */
 const MIN_HOLES_BYTES = 1024 * 1024
 const MAX_MAP_BYTES = 4 * 1024 * 1024
 const HEADER_BYTES = 512
-/** ext4, XFS, Btrfs and tmpfs. Others, such as FUSE, may report 0 blocks for any file, and tar would treat it as one hole. */
+/**
+ * File systems on which a file with 0 blocks really is one hole: ext4, XFS, Btrfs and tmpfs. Others, such as FUSE, may report 0 blocks for
+ * any file, and tar would then take its data for a hole.
+ */
 const COUNTING_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x01021994]
 const FLAGS = ['--create', '--file=-', '--format=posix', '--sparse', '--sparse-version=0.1', '--dereference']
 

@@ -5,21 +5,21 @@ import { createCipheriv, type KeyObject } from 'node:crypto'
 import type { FileHandle } from 'node:fs/promises'
 import { dataRanges, type Range } from './data-ranges.ts'
 
-/** Smaller blocks would leave less to send after the pause, but lengthen the pause, since each digest has a fixed cost. */
+/** With smaller blocks, less data would be sent. But containers would be paused for longer, because each digest has a fixed cost. */
 export const BLOCK_BYTES = 64 * 1024
 export const KEY_BYTES = 16
-/** A block's index in four bytes, then its tag. */
+/** The size of a digest: the block's index in four bytes, followed by the block's AES-GCM tag. */
 export const DIGEST_BYTES = 20
-/** The digests of 256 GiB. */
+/** The limit for the digests of one file, which is enough for 256 GiB of data. */
 export const MAX_DIGESTS_BYTES = DIGEST_BYTES * 4 * 1024 * 1024
-/** The digests of one read keep the thread busy for about a millisecond. */
+/** Computing the digests of this many blocks keeps the main thread busy for about a millisecond. */
 const BLOCKS_PER_READ = 64
 const NONCE = Buffer.alloc(12)
 const ZEROS = Buffer.alloc(BLOCK_BYTES)
 
 export interface Block {
   readonly index: number
-  /** padded with zeros at the end of the file */
+  /** the block's content; the last block of a file is padded with zeros */
   readonly data: Buffer
   readonly digest: Buffer
 }

@@ -54,7 +54,10 @@ export class Frames {
     this.#signal = signal
   }
 
-  /** Waits for the first byte, and leaves it in the stream. An older receiver begins with rsync's greeting. */
+  /**
+   * Whether the receiver begins with a `key` frame, and so speaks this protocol; an older receiver begins with rsync's greeting. Waits for
+   * the first byte, and leaves it in the stream.
+   */
   async beginsWithKey(): Promise<boolean> {
     const first = await this.#read(1, this.#signal)
     this.#stream.unshift(first)
@@ -69,7 +72,7 @@ export class Frames {
     return { kind, body: await this.#read(length, signal) }
   }
 
-  /** The caller may change the parts afterwards. */
+  /** Sends a copy of the buffers, so the caller may reuse them afterwards. */
   async write(parts: readonly Buffer[], signal = this.#signal): Promise<void> {
     if (parts.length > 0 && !this.#stream.write(Buffer.concat(parts))) await this.#until('drain', signal)
   }

@@ -7,12 +7,17 @@ import { type FileHandle, open } from 'node:fs/promises'
 /** Linux flag: gets a handle without really opening the file, which would have side effects for a device or a pipe. */
 const O_PATH = 0o10000000
 
-/** @param path relative, with one character for each byte (latin1), as all paths in this folder */
+/** Joins the two paths as bytes. `path` is relative and has one character per byte (latin1), like all relative paths in volumes/blocks/. */
 export function pathBelow(directory: string, path: string): Buffer {
   return Buffer.concat([Buffer.from(directory), Buffer.from(`/${path}`, 'latin1')])
 }
 
-/** @param path has no `..` @returns undefined if it leads to anything but a regular file @throws the errors of `open` */
+/**
+ * Opens a regular file below `directory`, without following symbolic links.
+ * @param path a relative path without `..`
+ * @returns undefined if the path leads to anything but a regular file
+ * @throws the errors of `open`
+ */
 export async function openInside(directory: string, path: string, flags: number): Promise<FileHandle | undefined> {
   let at = await open(directory, O_PATH)
   try {

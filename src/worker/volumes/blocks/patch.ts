@@ -6,7 +6,10 @@ import { frameOf, malformed } from './frames.ts'
 
 /** Holes are detected in units of this size. */
 export const PAGE_BYTES = 4096
-/** The `find` tests for a large file. rsync is as fast for smaller files, and only rsync preserves hard links. */
+/**
+ * The arguments with which `find` selects large files. Smaller files are left to rsync, which is just as fast for them. So are files with
+ * several hard links, which only rsync preserves.
+ */
 export const LARGE_FILE_TESTS = ['-type', 'f', '-size', '+4095k', '-links', '1']
 /** Large files beyond this number, and those with longer paths, are left to rsync. */
 export const MAX_LARGE_FILES = 10_000
@@ -27,7 +30,7 @@ export interface LargeFile {
 /** A run of consecutive blocks. */
 export interface Run {
   readonly position: number
-  /** undefined: a page of zeros */
+  /** the data of each page; undefined for a page of zeros */
   readonly pages: readonly (Buffer | undefined)[]
 }
 
@@ -46,7 +49,10 @@ export function parseFile(body: Buffer): LargeFile {
   return { path, sizeBytes: Number(size), modified }
 }
 
-/** A run has the index of its first block, the number of blocks, a byte for each page that says if it has data, and that data. */
+/**
+ * Parses the body of a `pages` frame. It consists of the index of the first block, the number of blocks, one byte per page that says
+ * whether the page has data, and the data of those pages.
+ */
 export function parseRun(body: Buffer, sizeBytes: number): Run {
   if (body.length < RUN_HEAD_BYTES) throw malformed('invalid pages')
   const [position, blocks] = [body.readUInt32BE(0) * BLOCK_BYTES, body[4]!]
@@ -60,7 +66,7 @@ export function parseRun(body: Buffer, sizeBytes: number): Run {
   return { position, pages }
 }
 
-/** Covers the whole content of a file of a known size. */
+/** A checksum of a file's content, computed from the digests of its non-zero blocks. It does not cover the file's size. */
 export class Checksum {
   readonly #hash = createHash('sha256')
 

@@ -28,7 +28,11 @@ export class PatchedFile {
     this.#signal = signal
   }
 
-  /** The caller closes `file`. @param attributesFile a path outside the copy, if the file has its final attributes already */
+  /**
+   * Opens a file of the copy for patching. The caller must close the result's `file`.
+   * @param attributesFile a path outside the copy at which the file's attributes are saved during the patch; undefined if the file does not
+   *   have its final attributes yet
+   */
   static async open(
     directory: string,
     { path, sizeBytes }: LargeFile,
@@ -64,7 +68,7 @@ export class PatchedFile {
   async finish(): Promise<void> {
     if (this.#hasNewZeros) {
       await this.#run('fallocate', ['--dig-holes', FILE_ARGUMENT]).catch((error: unknown) => {
-        // Without the program, or on a file system without holes, the zeros stay.
+        // If `fallocate` is missing or the file system has no holes, the zeros simply keep taking up space.
         if (errorCode(error) !== 'PROGRAM_FAILED' && errorCode(error) !== 'PROGRAM_MISSING') throw error
       })
     }

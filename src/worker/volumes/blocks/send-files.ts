@@ -14,15 +14,15 @@ export interface SendOptions {
   readonly directory: string
   /** See `Scan.largeFiles`. If there are any, the `changes` note has offered the receiver a block transfer. */
   readonly largeFiles: readonly string[]
-  /** an unused path */
+  /** an unused path, at which rsync's configuration is written */
   readonly configFile: string
-  /** an unused path on the disk, set if containers stay paused until `onRead` */
+  /** an unused path on disk, at which patches are buffered (spool.ts); set only if containers stay paused until `onRead` */
   readonly spoolFile: string | undefined
   /** Called when all files have been read, so that the directory may change again. */
   readonly onRead: () => void
 }
 
-/** The receiver decides whether the transfer is complete. */
+/** Sends the directory's files. A normal return does not prove that the transfer is complete: only the receiver decides that. */
 export async function sendFiles(options: SendOptions, bytes: Duplex, signal: AbortSignal): Promise<void> {
   const { directory, largeFiles, configFile, spoolFile, onRead } = options
   const rsync = async (stream: Duplex, running: AbortSignal): Promise<void> => {
@@ -54,7 +54,10 @@ interface Parts {
   readonly signal: AbortSignal
 }
 
-/** Leaves the path to rsync if it is no longer what the scan has found, or cannot be opened. */
+/**
+ * Compares one large file with the receiver's digests, and adds the patch to the spool. The file is left to rsync if it cannot be opened,
+ * or if it has got further hard links or grown too large since the scan.
+ */
 async function compare(path: string, { directory, key, frames, spool, signal }: Parts): Promise<void> {
   const file = await openInside(directory, path, constants.O_RDONLY).catch(() => undefined)
   if (!file) return

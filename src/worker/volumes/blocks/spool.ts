@@ -13,14 +13,14 @@ const BUFFER_BYTES = 5 * 1024 * 1024
 
 export class Spool {
   readonly #frames: Frames
-  /** undefined: patches are sent at once */
+  /** the path of the spool file; undefined if patches are sent directly */
   #path: string | undefined
   #file: FileHandle | undefined
   #storedBytes = 0
-  /** One is filled while another thread writes the other. */
+  /** Two buffers: one is filled while another thread writes the other to the spool file. */
   readonly #buffers = [0, 1].map(() => Buffer.allocUnsafeSlow(BUFFER_BYTES))
   #filledBytes = 0
-  /** resolves with the data if it could not be written */
+  /** the current write to the spool file; resolves with its data if that could not be written, and otherwise with undefined */
   #storing: Promise<Buffer | undefined> = Promise.resolve(undefined)
 
   /** @param path an unused path for the spool file; undefined: patches are sent directly */
@@ -29,7 +29,7 @@ export class Spool {
     this.#path = path
   }
 
-  /** The caller may change the parts afterwards. */
+  /** Adds a patch to the spool, or sends it. The buffers are copied, so the caller may reuse them afterwards. */
   async add(parts: readonly Buffer[]): Promise<void> {
     const fits = (): boolean => this.#filledBytes + bytesIn(parts) <= BUFFER_BYTES
     if (this.#path !== undefined && !fits() && !(await this.#storing)) {
@@ -65,15 +65,15 @@ export class Spool {
     this.#file = undefined
   }
 
-  /** Returns the data if there is no room for it. */
+  /** Appends the data to the spool file. Returns the data if there is no room for it, and otherwise undefined. */
   async #store(path: string, data: Buffer): Promise<Buffer | undefined> {
     const space = await statfs(dirname(path))
-    // The containers, and the copies that this node receives, must not run short because of the spool.
+    // Leave twice the usual reserve free, so that the spool takes no space that containers and incoming copies need.
     const roomBytes = Math.min(MAX_BYTES - this.#storedBytes, space.bavail * space.bsize - 2 * reserveBytes(space))
     if (data.length > roomBytes) return data
     if (!this.#file) {
       this.#file = await open(path, 'wx+', 0o600)
-      await rm(path) // so that even a crash frees the space
+      await rm(path) // the open file stays usable, and even a crash frees its space
     }
     if ((await this.#file.write(data, 0, data.length, this.#storedBytes)).bytesWritten < data.length) return data
     this.#storedBytes += data.length
