@@ -82,7 +82,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   // Clients can already connect to the holder's sockets. Their calls wait until the servers below accept them.
   await dataPlane.open()
   if (dataPlane.engine.endpoints.size > 0) containers.wake()
-  // Without a desired state, `restore` would cut the containers off from the name server.
+  // `restore` sets the containers' DNS rules. Without a desired state, these rules would cut the containers off from the name server.
   if (dataPlane.state.self) void containerSetup.restore()
   const build = await buildOf(program)
   const facts = (): DataPlaneFacts => {

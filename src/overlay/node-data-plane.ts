@@ -175,8 +175,8 @@ export class NodeDataPlane {
   }
 
   /**
-   * The settings that the kernel should have now. Containers keep their addresses, so the egress network keeps its subnet until the
-   * engine removes it.
+   * The settings that the kernel should have now. If the cluster's address ranges change, the egress network keeps its old subnet until the
+   * network is removed from the engine, because running containers keep their addresses.
    */
   get config(): DataPlaneConfig {
     const { instance } = this.#options
@@ -190,7 +190,7 @@ export class NodeDataPlane {
     return this.config.egressSubnet !== halvesOf(completeRanges(this.state.self?.ranges)).egress
   }
 
-  /** Call this when a plain container has started, stopped or got another name. */
+  /** Call this when a container that is not a task has started, stopped or been renamed. A problem in the report may list its name. */
   containersChanged(): void {
     if (this.isEgressFormer) this.#report.post()
   }
@@ -399,7 +399,7 @@ export class NodeDataPlane {
     this.#names.changed(keys)
   }
 
-  /** No container can join a network while this runs, since `#kernel` is not set yet. */
+  /** Fills `#linkless`. No container can join a network while this runs, since `#kernel` is not set yet. */
   async #findLinkless(kernel: KernelDataPlane): Promise<void> {
     const ids = [...this.engine.locals()].map(({ endpointId }) => endpointId)
     const links = ids.length > 0 ? await kernel.linkNames() : new Set()

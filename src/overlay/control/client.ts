@@ -7,11 +7,11 @@ import type { DesiredChange } from '../records/desired-state.ts'
 import type { KernelCounters } from '../report/statistics.ts'
 import type { WitnessCall } from './control-protocol.ts'
 
-/** Counters can start at 0 again, for example after a restart of swarmd-net. */
+/** Statistics of the data plane. The counters can restart at 0, for example when swarmd-net restarts. */
 export interface DataPlaneStatistics {
-  /** Differences between the kernel and the desired state that were repaired since swarmd-net's start. */
+  /** Number of differences between the kernel and the desired state that swarmd-net has repaired since it started. */
   readonly repairs: number
-  /** `undefined`: the caller did not ask for the kernel's counters. */
+  /** The counters of the data plane's nftables rules; `undefined` if the caller did not ask for them. */
   readonly kernel: KernelCounters | undefined
   readonly problems: readonly DataPlaneProblem[]
 }
@@ -31,7 +31,10 @@ export interface DataPlaneFacts {
    */
   readonly egressSubnet: string
   readonly egressGateway: string
-  /** The egress network still uses the previous node subnet. It moves to the new subnet after the engine has removed it. */
+  /**
+   * True if the egress network still has its old subnet, although the cluster's setting for this subnet has changed. The network gets the
+   * new subnet when it is removed from the engine and created again.
+   */
   readonly isEgressFormer?: boolean
 }
 
@@ -51,7 +54,10 @@ export interface DataPlane {
    */
   apply(change: DesiredChange): Promise<void>
 
-  /** Waits while the data plane is still starting. @throws {CodedError} DATA_PLANE_UNAVAILABLE with the reason */
+  /**
+   * Waits while the data plane is still starting.
+   * @throws {CodedError} DATA_PLANE_UNAVAILABLE with the reason
+   */
   facts(): Promise<DataPlaneFacts>
 
   /** The node's current report. If the data plane does not work, `problems` in the report says why. */
@@ -61,9 +67,9 @@ export interface DataPlane {
   watch(listener: (report: DataPlaneReport) => void, signal: AbortSignal): Promise<void>
 
   /**
-   * Resolves when the task has no connections, or when all its requests are answered and no packet has come for
-   * `quietMs`. Resolves after `maxMs` at the latest. While the task has a request that it has not begun to answer, this
-   * limit is at least 10 s. Never throws.
+   * Waits until a task's connections are idle: the task has no connections, or it has answered all requests and no packet has come for
+   * `quietMs`. The wait ends after `maxMs` at the latest, but that limit is raised to 10 s while the task has a request that it has not
+   * begun to answer. Never throws.
    */
   drained(options: DrainOptions, signal: AbortSignal): Promise<void>
 
@@ -80,7 +86,10 @@ export interface DataPlane {
   rotateKeys(): Promise<void>
 }
 
-/** Controls the witness, which reports on containers while swarmd is stopped (api/witness.ts). No method throws or starts swarmd-net. */
+/**
+ * Controls the witness: the part of swarmd-net that watches the node's containers and reports to the leader while swarmd is stopped
+ * (api/witness.ts). No method throws, and no method starts swarmd-net.
+ */
 export interface WitnessControl {
   /** @returns whether the witness has reached a leader */
   beginWitness(call: WitnessCall): Promise<boolean>

@@ -37,7 +37,8 @@ export async function askVersion(socketPath: string, clock: Clock, signal?: Abor
   const late = new AbortController()
   const abort = (): void => late.abort()
   const timer = clock.setTimer(ANSWER_TIMEOUT_MS, abort)
-  // Avoids `AbortSignal.any`, which would leak (see `sleep`): this runs before each change, and the signal lives as long as swarmd.
+  // `AbortSignal.any` would leak memory here (see `sleep`), because this function runs before each change of the desired state and `signal`
+  // lives as long as swarmd.
   if (signal?.aborted) abort()
   signal?.addEventListener('abort', abort)
   try {

@@ -1,5 +1,5 @@
-// The file in which the witness lists the tasks that exited on their own while swarmd was stopped. After a restart of the engine, only this
-// file distinguishes them from containers that the engine stopped, which may also have exit code 0.
+// The file that lists the tasks which exited on their own while swarmd was stopped. The witness (../witness/witness.ts) writes it. After a
+// restart of the engine, only this file distinguishes these tasks from those that the engine stopped: both may have exit code 0.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,7 +12,7 @@ export function writeEndedTasks(stateDirectory: string, taskIds: readonly string
   return writeFileDurably(join(stateDirectory, FILE), JSON.stringify({ format: FORMAT, taskIds }), 0o600)
 }
 
-/** Empty if the file is missing or unreadable: the tasks then run once more. */
+/** Returns no ids if the file is missing or unreadable. Tasks that had exited on their own then run once more. */
 export async function readEndedTasks(stateDirectory: string): Promise<readonly string[]> {
   try {
     const { format, taskIds } = JSON.parse(await readFile(join(stateDirectory, FILE), 'utf8')) as Record<

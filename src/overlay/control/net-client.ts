@@ -55,13 +55,13 @@ const POLL_MS = 50
 const START_AGAIN_MS = 3000
 const RETRY_MS = { first: 200, max: 5000 }
 /**
- * `drained` first waits until all changes are sent, but at most this time. One of the changes may keep new connections
- * away from the task.
+ * Longest wait for pending changes to be sent. `drained` first waits for them, because one of them may take the stopping task out of load
+ * balancing.
  */
 const SEND_MAX_MS = 8000
 /**
- * Pause before the next attempt on a machine that can't have a data plane. Somebody may install
- * the missing program meanwhile.
+ * Pause before the client tries again to start swarmd-net on a machine where it cannot run. The client keeps trying because somebody may
+ * install a tool that was missing.
  */
 const UNAVAILABLE_RETRY_MS = 10_000
 
@@ -183,7 +183,7 @@ export class NetClient implements DataPlane, WitnessControl {
     return readEndedTasks(this.#options.stateDirectory)
   }
 
-  /** undefined if swarmd-net does not run, hangs or is too old */
+  /** Calls swarmd-net with a short timeout. Returns `undefined` if swarmd-net is not running, hangs, or is too old to know the call. */
   async #callBriefly<Name extends 'Witness' | 'DismissWitness'>(
     name: Name,
     request: ControlCalls[Name]['request'],

@@ -18,9 +18,11 @@ export interface Link {
 
 /** The names that a container can resolve. */
 export interface NameScope {
-  /** Its cluster networks, sorted by name. The ingress and egress networks are left out, since they have no names. */
+  /**
+   * Ids of the container's cluster networks, sorted by network name. The ingress and egress networks have no DNS names and are left out.
+   */
   readonly networkIds: readonly string[]
-  /** Its user-defined networks of the engine, sorted by name. As in Docker, they come after those of the cluster. */
+  /** Ids of the container's user-defined engine networks, sorted by network name. As in Docker, they are searched after `networkIds`. */
   readonly engineNetworkIds: readonly string[]
   readonly links: readonly Link[]
   /** Name of the container's stack; empty if the container is not a task of a stack. */
@@ -33,12 +35,13 @@ export interface Names {
 }
 
 /**
- * As in Docker, queries of all other types are forwarded, even for a container's name: the name may be an alias that equals a public
- * domain, whose DNS zone a program looks up. MX gets an empty answer, so that mail goes to the name's address.
+ * The query types that this server answers itself for the name of a container or service. An MX query gets an empty answer, so that mail
+ * goes to the name's address. All other types are forwarded, as in Docker: a container's alias may equal a public domain, and a program may
+ * need the other records of that domain.
  */
 const OWN_TYPES: ReadonlySet<number> = new Set([TYPE.A, TYPE.AAAA, TYPE.MX])
 
-/** `undefined`: the query is for other name servers. */
+/** Returns this server's own answer to the query, or `undefined` if the query must be forwarded to other name servers. */
 export function answerOf(
   names: Names,
   scope: NameScope,

@@ -23,7 +23,7 @@ export interface EngineView {
 export interface DnsClient extends NameScope {
   /** True for a task that is only on cluster networks: the cluster's records describe it, and the engine is not asked. */
   readonly isKnownByRecords: boolean
-  /** Empty if the container has not been read from the engine. Most tasks never are. */
+  /** The engine's id of the container. Empty if swarmd-net has not inspected the container, which is the case for most tasks. */
   readonly containerId: string
   /** Whether queries for names outside the cluster are forwarded. False for containers that cannot reach the outside. */
   readonly forwards: boolean
@@ -47,7 +47,7 @@ export interface DnsClientsOptions {
 export class DnsClients {
   readonly #options: DnsClientsOptions
   #byAddress: Map<string, DnsClient> | undefined
-  /** The engine's names from which `#byAddress` was made. */
+  /** The value of `engine.names` from which `#byAddress` was built. When that value changes, the map is built again. */
   #names: EngineNames | undefined
 
   constructor(options: DnsClientsOptions) {
@@ -59,7 +59,7 @@ export class DnsClients {
     this.#byAddress = undefined
   }
 
-  /** `undefined`: no container on this node has the address. */
+  /** Returns the container on this node that has this IP address, or `undefined` if there is none. */
   find(address: string): DnsClient | undefined {
     const { names } = this.#options.engine
     if (names !== this.#names) this.invalidate()
@@ -122,11 +122,12 @@ function clientOf(
   const others = (container?.attachments ?? [])
     .filter(({ kind }) => kind !== 'cluster')
     .sort((a, b) => compareText(a.networkName, b.networkName))
-  // Every container on a network that is not internal can reach the outside. Its egress link may be missing in
-  // `attachments`: a container with host-mode ports uses a bridge network of the engine.
+  // A container on a network that is not internal can reach the outside even if `attachments` has no egress network: a container with
+  // host-mode ports uses a bridge network of the engine instead.
   const hasEgress = (local: LocalAttachment) =>
     isGateway(local) || local.others === 'gateway' || networks.get(local.networkId)?.internal === false
-  // swarmd sets this name server in the DNS settings of most containers; it must not forward queries to itself
+  // Our own addresses are removed from the container's name servers, so that this server never forwards a query to itself. swarmd puts one
+  // of these addresses into the DNS settings of most containers.
   const gateways = overlays.flatMap(({ networkId }) => networks.get(networkId)?.subnets ?? [])
   const ours = new Set([DNS_ADDRESS, RESOLVER_ADDRESS, ...gateways.map(({ gateway }) => gateway)])
   const asked = [...attachments.flatMap((local) => local.nameServers ?? []), ...(container?.nameServers ?? [])]

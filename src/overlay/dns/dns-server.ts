@@ -211,7 +211,10 @@ export class DnsServer {
     })
   }
 
-  /** A query can arrive before its container, or another one that has just started, has been read from the engine. It then waits. */
+  /**
+   * Returns a promise that the query must wait for, or `undefined` if it can be answered now. A query waits while the engine is still being
+   * asked about the querying container, or about a newly started container whose name the query may contain.
+   */
   #settling(client: DnsClient, query: Query): Promise<unknown> | undefined {
     const { containerId, engineNetworkIds: networkIds, isKnownByRecords } = client
     if (containerId === '') return isKnownByRecords ? undefined : this.#options.engine.settling()

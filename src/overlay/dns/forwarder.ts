@@ -21,7 +21,7 @@ export interface ForwarderStats {
   readonly silent: number
 }
 
-/** @param response `undefined`: none of the servers has answered */
+/** Receives the outcome of a forwarded query. `response` is `undefined` if none of the servers has answered. */
 export type OnOutcome = (query: Query, servers: readonly NameServer[], response: Response | undefined) => void
 
 export class Forwarder {
@@ -64,7 +64,7 @@ export class Forwarder {
     return known
   }
 
-  /** `undefined`: no name server answered in time. Never rejects. */
+  /** Returns the answer from the cache or from one of `servers`, or `undefined` if no server answered in time. Never rejects. */
   async resolve(query: Query, message: Buffer, servers: readonly NameServer[]): Promise<Cached | undefined> {
     if (servers.length === 0) {
       this.#onOutcome?.(query, servers, undefined)

@@ -10,7 +10,7 @@ import { FrameReader, frame } from './tcp-frames.ts'
 
 export interface NameServer {
   readonly address: string
-  /** True for a name server in a container on a cluster network. Only OverlayTransport can reach it. */
+  /** True if the name server runs in a container on a cluster network. Only OverlayTransport can reach such a server. */
   readonly inside: boolean
 }
 

@@ -32,7 +32,7 @@ export interface Edns {
 export interface Query {
   readonly id: number
   readonly flags: number
-  /** In lower case and without a final dot. Each byte is one character, and a dot within a label is written as `\.`. */
+  /** The queried name, in lower case and without a final dot. Each byte is one character, and a dot within a label is written as `\.`. */
   readonly name: string
   readonly type: number
   readonly class: number
@@ -43,7 +43,7 @@ export interface Query {
 
 export type Parsed =
   | { readonly kind: 'query'; readonly query: Query }
-  /** `questionEnd` is 0 if the question section cannot be parsed. */
+  /** An invalid query, which is answered with the error `rcode`. `questionEnd` is 0 if the question section cannot be parsed. */
   | { readonly kind: 'fault'; readonly rcode: number; readonly questionEnd: number }
   | { readonly kind: 'response' }
   /** The message is too short to be answered. */
@@ -169,7 +169,7 @@ export function encodeRecord(type: number, ttlSeconds: number, data: Uint8Array)
   return record
 }
 
-/** `undefined`: a label is empty or too long, or the whole name is too long. */
+/** Encodes a name in DNS wire format. Returns `undefined` if a label is empty or too long, or if the whole name is too long. */
 export function encodeName(name: string): Buffer | undefined {
   const labels = name.split('.').map((label) => Buffer.from(label, 'utf8'))
   if (labels.some(({ length }) => length === 0 || length > LABEL_BYTES_MAX)) return undefined
@@ -226,8 +226,8 @@ export function encodeReply(message: Buffer, query: Query, reply: Reply, limitBy
   }
   if (negative) {
     SOA.copy(out, at)
-    // A name that does not exist cannot have an SOA record. So the record gets the name of the parent domain: the
-    // pointer skips the first label.
+    // In an NXDOMAIN answer, the SOA record cannot belong to the queried name, which does not exist. It gets the name of the parent domain
+    // instead: its compression pointer is moved past the first label of the question.
     if (rcode === RCODE.NXDOMAIN) out[at + 1] = HEADER_BYTES + 1 + message[HEADER_BYTES]!
     at += SOA.length
   }

@@ -104,6 +104,7 @@ export class NameTable {
   }
 
   /**
+   * Looks up a name on the networks of a client.
    * @param networkIds networks of the client; if several of them have the name, the first one is used
    * @param name in the notation of Query.name
    * @param stack the client's stack; the short names of its services take precedence over equal names outside the stack
@@ -169,7 +170,10 @@ export class NameTable {
     return tasks.filter(({ type }) => (type === TYPE.A) === (parsed.family === 4)).map(({ text }) => text)
   }
 
-  /** Resolves the HTTP proxy's back ends. Any container that knows the service's id can ask, but only the proxy can connect to them. */
+  /**
+   * Returns the addresses at which the HTTP proxy reaches the tasks of a service. Any container that knows the service's id can look these
+   * addresses up, but only the proxy can connect to them.
+   */
   #backends(serviceId: string): Found {
     const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
     const service = ingress?.serviceNodes.get(serviceId)

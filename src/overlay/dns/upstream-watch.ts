@@ -17,11 +17,11 @@ export interface UpstreamWatchOptions {
   readonly random: Random
 }
 
-/** `. IN NS`, with recursion */
+/** A DNS query for the name servers of the root zone (`. IN NS`), with the flag "recursion desired". */
 const ROOT_QUESTION = Buffer.from('0000010000010000000000000000020001', 'hex')
 const CHECKS = 3
 const BETWEEN_MS = 3_000
-/** Dead servers are no longer checked or reported if no container's lookup has failed for this long. */
+/** When no lookup of a container has failed for this long, the checks stop and the upstream servers are no longer reported as down. */
 const NEEDED_MS = 300_000
 
 export class UpstreamWatch {

@@ -1,5 +1,5 @@
-// Does the setup that the engine leaves out in a container on cluster networks: redirects DNS queries from 127.0.0.11 to our name server,
-// renames the container's links, and corrects its own entry in /etc/hosts.
+// Completes the setup of a container on cluster networks: redirects the container's DNS queries from 127.0.0.11 to our name server, renames
+// its links, and corrects the lines for its own host name in its /etc/hosts.
 
 import { statfsSync } from 'node:fs'
 import { completeRanges } from '../../api/node-ranges.ts'
@@ -28,9 +28,12 @@ export interface ContainerSetupOptions {
 interface SetupState {
   /** The `nft` script that last ran in the container's namespace; empty: none. */
   script: string
-  /** All addresses at which the container has reached our name server. Its DNS settings in the engine may contain one of them. */
+  /**
+   * All addresses at which the container has reached our name server so far. They are remembered because the container's DNS settings may
+   * still contain one of them after it has left that network.
+   */
   readonly servers: Set<string>
-  /** The last change of the rules; the next one waits for it. */
+  /** Resolves when the latest change of the container's DNS rules is done. The next change waits for it. */
   turn: Promise<void>
   isAwaited: boolean
   /** New names for links that are not renamed yet, by the id of their end point. */
@@ -46,11 +49,14 @@ interface Hosts {
 
 /** The file system type that statfs returns for a mounted namespace. */
 const NSFS = 0x6e736673
-/** Short enough to set the rules in time: an older engine starts the program more than 100 ms after creating the namespace. */
+/**
+ * How often to check whether a starting container's network namespace exists yet. The DNS rules must be in the namespace before the
+ * container's program starts, and an older engine starts it more than 100 ms after creating the namespace.
+ */
 const NAMESPACE_POLL_MS = 5
-/** After this many polls the start has failed or hangs, and a poll each second is enough. */
+/** If the namespace is still missing after this many polls, the container's start has failed or hangs. One poll a second is then enough. */
 const QUICK_POLLS = 12_000
-/** The engine waits for its network driver, so the driver must not wait long for the engine. */
+/** Timeout of requests to the engine. It is short because the engine is meanwhile waiting for an answer from this network driver. */
 const ENGINE_ANSWER_MS = 3000
 
 export class ContainerSetup {
@@ -63,7 +69,10 @@ export class ContainerSetup {
     this.#options = options
   }
 
-  /** Sets the DNS rules of all running containers, since the previous swarmd-net may have been older or ended too early. Never rejects. */
+  /**
+   * Sets the DNS rules in all running containers. The previous swarmd-net may have been an older version, or may have ended before it had
+   * set the rules. Never rejects.
+   */
   async restore(): Promise<void> {
     for (const sandbox of new Set([...this.#options.locals()].flatMap((local) => local.sandbox ?? []))) {
       if (!this.#closed.signal.aborted) await this.#leadQueries(sandbox)
@@ -95,7 +104,10 @@ export class ContainerSetup {
     await this.#correctHosts(local)
   }
 
-  /** Call this when a plain container has started. Engines 26 and 27 write its hosts file again after their last call to the driver. */
+  /**
+   * Call this when a container that is not a task has started. It corrects the container's hosts file once more, because engines 26 and 27
+   * rewrite the file after their last call to the network driver.
+   */
   async started(endpointIds: readonly string[]): Promise<void> {
     const local = [...this.#options.locals()].find(({ endpointId }) => endpointIds.includes(endpointId))
     if (local) await this.#correctHosts(local, true)
@@ -106,7 +118,7 @@ export class ContainerSetup {
     const setup = this.#setups.get(sandbox)
     if (!setup) return
     await this.#leadQueries(sandbox)
-    // the engine does not recognise a line that we have corrected in the hosts file, so we remove the line
+    // Remove the addresses of this attachment from the hosts file. The engine cannot, since it does not recognise lines that we corrected.
     const own = addresses.map((address) => `${address}/32`).filter((subnet) => !subnet.includes(':'))
     await setup.hosts?.then((hosts) => hosts && correctHostsFile(hosts.path, own)).catch(() => {})
     if (this.#attachmentsOf(sandbox).length === 0) this.#setups.delete(sandbox)
@@ -173,7 +185,10 @@ export class ContainerSetup {
     }
   }
 
-  /** @param mayHaveNewEgress the engine may have created the egress network since its subnets were last read */
+  /**
+   * Corrects the /etc/hosts of a container that is not a task (see own-name.ts).
+   * @param mayHaveNewEgress true: read the egress network's subnets again, since the engine may have just created that network
+   */
   async #correctHosts({ sandbox = '' }: LocalAttachment, mayHaveNewEgress = false): Promise<void> {
     const setup = this.#setups.get(sandbox)
     const overlay = this.#attachmentsOf(sandbox).find((local) => this.#mayBePlain(local))
@@ -189,7 +204,10 @@ export class ContainerSetup {
     }
   }
 
-  /** Whether the attachment may be a plain container's, on an overlay. Also true without a record, which may not have arrived yet. */
+  /**
+   * Whether the attachment is on an overlay and may belong to a container that is not a task. An attachment without an end point record
+   * counts as such, because its record may not have arrived yet.
+   */
   #mayBePlain({ networkId, addresses: [address = ''] }: LocalAttachment): boolean {
     const { networks, endpoints } = this.#options.state()
     if (networks.get(networkId)?.ingress !== false) return false

@@ -1,5 +1,5 @@
-// The few requests that swarmd-net sends to the Docker Engine. They name no API version, so every engine uses its own. They avoid
-// dockerode, which would add 3 MiB to a process that runs on every node.
+// A small client for the few requests that swarmd-net sends to the Docker Engine. The requests name no API version, so each engine answers
+// in its own version. The library dockerode is not used because it would add 3 MiB to a process that runs on every node.
 
 import { type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
@@ -15,7 +15,10 @@ export function filtered(path: string, filters: Filters): string {
   return `${path}${path.includes('?') ? '&' : '?'}filters=${encodeURIComponent(JSON.stringify(filters))}`
 }
 
-/** `undefined`: the object does not exist. @throws {CodedError} ENGINE_ERROR; system errors */
+/**
+ * Sends a GET request to the engine and returns the parsed answer, or `undefined` if the engine answers with status 404.
+ * @throws {CodedError} ENGINE_ERROR; system errors
+ */
 export async function askEngine<T>(engine: EngineLocation, path: string, signal: AbortSignal): Promise<T | undefined> {
   const response = await open(engine, path, signal)
   return response && ((await json(response)) as T)

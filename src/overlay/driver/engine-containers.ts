@@ -25,7 +25,7 @@ interface Settings {
   readonly GlobalIPv6Address: string
   readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null
   readonly Aliases?: readonly string[] | null
-  /** from API 1.44 on */
+  /** Only engines with API version 1.44 or later send this field. */
   readonly DNSNames?: readonly string[] | null
   readonly Links?: readonly string[] | null
 }
@@ -58,7 +58,7 @@ interface Run {
   readonly signal: AbortSignal
   readonly tasks: Set<string>
   readonly networks: Map<string, ListedNetwork>
-  /** Empty until the engine answers requests. It calls its network drivers before that. */
+  /** The engine's data directory. Empty until the engine answers requests: a starting engine calls its network drivers before it does. */
   dataRoot: string
 }
 
@@ -87,7 +87,7 @@ export class EngineContainers {
   #nameServers: readonly string[] = []
   #names: EngineNames | undefined
   #run: Run | undefined
-  /** Set from the connection to the engine until its containers have been listed. */
+  /** Pending from the moment of connecting to the engine until its containers have been listed; `undefined` at other times. */
   #listing: Promise<void> | undefined
   #isWanted = false
 
@@ -113,8 +113,9 @@ export class EngineContainers {
   }
 
   /**
-   * Resolves when `names` includes all changes that the engine's events have announced; `undefined`: it already does.
-   * @param concern wait only for changes of this container and of these networks; `undefined`: wait for all
+   * Returns a promise that resolves when `names` includes all changes that the engine's events have announced. Returns `undefined` if
+   * `names` is already up to date.
+   * @param concern wait only for changes of this container and of these networks; `undefined`: wait for all changes
    */
   settling(concern?: {
     readonly containerId: string
@@ -127,7 +128,7 @@ export class EngineContainers {
     return open.length > 0 ? Promise.all(open) : undefined
   }
 
-  /** The engine's hosts file of a container; `undefined` while the engine does not answer. */
+  /** Path of the hosts file that the engine writes for a container; `undefined` while the engine does not answer. */
   hostsPath(containerId: string): string | undefined {
     return this.#run?.dataRoot ? `${this.#run.dataRoot}/containers/${containerId}/hosts` : undefined
   }
@@ -158,7 +159,7 @@ export class EngineContainers {
     return found && (found.HostConfig.Sysctls ?? {})
   }
 
-  /** The subnets of the engine's networks that have one of these ids in the cluster. */
+  /** Returns the subnets of those engine networks that stand for one of the cluster networks in `clusterIds`. */
   async subnetsOf(clusterIds: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     if (!this.#run?.dataRoot) return []
     const path = filtered('/networks', { label: [NETWORK_ID_KEY] })
@@ -239,7 +240,7 @@ export class EngineContainers {
     return done
   }
 
-  /** The engine answers only when it has finished the start or change of the container. */
+  /** Inspects one container. This can take long, since the engine answers only after it has finished starting or changing the container. */
   async #inspect(run: Run, id: string): Promise<void> {
     const found = await askEngine<InspectedContainer>(run.engine, `/containers/${id}/json`, run.signal)
     const attachments: EngineAttachment[] = []
@@ -255,7 +256,10 @@ export class EngineContainers {
   }
 }
 
-/** Whether the container's presence on this network can matter for names. */
+/**
+ * Whether the engine must be asked for the container's DNS names on this network. For a task, that is needed only on the engine's own
+ * networks.
+ */
 async function hasNames(run: Run, containerId: string, networkId: string): Promise<boolean> {
   if (!run.tasks.has(containerId)) return true
   const network = await networkOf(run, networkId)

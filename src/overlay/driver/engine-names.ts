@@ -4,15 +4,18 @@
 import { nameKey } from '../records/name-key.ts'
 
 export interface EngineAttachment {
-  /** The engine's ids. */
+  /** The ids that the engine uses for this end point and its network. */
   readonly endpointId: string
   readonly networkId: string
   readonly networkName: string
-  /** `own`: a user-defined network of the engine; `bridge`: its default bridge, which has no names; `cluster`: one of swarmd's. */
+  /**
+   * Kind of the network. `own`: a user-defined network of the engine; `bridge`: the engine's default bridge, which has no DNS names;
+   * `cluster`: a network that swarmd manages.
+   */
   readonly kind: 'own' | 'bridge' | 'cluster'
   readonly isInternal: boolean
   readonly addresses: readonly string[]
-  /** The container's name comes first. */
+  /** The container's DNS names on this network. The first one is the container's name. */
   readonly names: readonly string[]
   /** As in EndpointSettings.Links: `name`, `name:alias` or `/name:/container/alias`. */
   readonly links: readonly string[]
@@ -62,7 +65,7 @@ export class EngineNames {
     return [...zones.map((zone) => zone.addresses.get(name)), ...zones.map(qualified)].find(Boolean)
   }
 
-  /** Returns `CONTAINER.NETWORK`. */
+  /** Reverse lookup: returns `CONTAINER.NETWORK` for the container that has this address on one of these networks. */
   findName(networkIds: readonly string[], address: string): string | undefined {
     return networkIds.map((id) => this.#zones.get(id)?.owners.get(address)).find(Boolean)
   }

@@ -1,5 +1,5 @@
-// Reads the networks and end points that a damaged or outdated EngineState lacks from the Docker Engine. The engine announces each of them
-// to the driver only once, but its API still lists them.
+// Asks the Docker Engine for the networks and end points that are missing in a damaged or outdated EngineState. The engine announces each
+// of them to the network driver only once, but its API still lists them.
 
 import { errorMessage } from '../../lib/errors.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
@@ -40,7 +40,10 @@ export interface EngineRecallOptions {
   readonly engine: EngineState
   /** the engine's name of this node's network driver */
   readonly driver: string
-  /** Returns a timeout signal. Each read needs one, because a starting engine answers no request until the driver has answered it. */
+  /**
+   * Returns a signal that aborts after a timeout. Each request to the engine needs a timeout to avoid a deadlock: a starting engine answers
+   * no request until this network driver has answered the engine's own calls.
+   */
   readonly limit: () => AbortSignal
   readonly log: Log
 }
@@ -111,7 +114,7 @@ export class EngineRecall {
     const network = engine.networks.get(NetworkID)
     if (!network) return
     const { id: engineNetworkId, networkId } = network
-    // Leaves out the IPv6 address on a gateway network, which the driver adds itself.
+    // Keep only addresses in the network's subnets. This omits the IPv6 address on the ingress or egress network, which the driver derives.
     const addresses = [IPAddress, GlobalIPv6Address].filter((address) => isIn(network, address))
     const local = {
       endpointId,

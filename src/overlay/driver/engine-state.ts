@@ -1,7 +1,6 @@
-// Remembers what the engine has created with our network driver: networks, end points (attachments of containers to
-// networks), and addresses on the egress network. The engine announces each of them only once, so they are saved on
-// disk. An engine that has crashed may never remove some of them; the class Leftovers does. EngineRecall reads from the
-// engine what damaged files lack.
+// Remembers what the engine has created with our network driver: networks, end points (attachments of containers to networks), and
+// addresses on the egress network. The engine announces each of them only once, so they are saved on disk. The class Leftovers removes
+// those that a crashed engine never removes. If the files are damaged, EngineRecall asks the engine for what is missing.
 
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -27,7 +26,7 @@ export interface EngineEndpoint {
   readonly siblings?: number
   /** The requested name of the link in the container; absent: the engine chooses a numbered name. */
   readonly linkName?: string
-  /** The prefix of the container's IPv6 address, if it is on the gateway network; absent: the default. */
+  /** On the ingress or egress network: the prefix from which the container's IPv6 address is derived. Absent: the default prefix. */
   readonly ipv6Prefix?: string
   /** True if the container has got its IPv6 address on the gateway network, or has disabled IPv6. */
   readonly isIpv6Settled?: boolean
@@ -62,7 +61,7 @@ export class EngineState {
   /** End points by the engine's id. */
   readonly endpoints = new Map<string, EngineEndpoint>()
   readonly egress = new Set<string>()
-  /** Where the engine listens; `undefined` until swarmd has said it. */
+  /** Where the engine listens; `undefined` until swarmd has sent the location. */
   location: EngineLocation | undefined
   #writing: Promise<void> | undefined
   #again = false
@@ -83,7 +82,7 @@ export class EngineState {
     for (const address of containers?.egress ?? []) this.egress.add(address)
   }
 
-  /** `undefined`: the file is missing or unreadable. */
+  /** Returns the parsed content of one of the two state files, or `undefined` if the file is missing or unreadable. */
   async #read<T extends { readonly format: number }>(path: string): Promise<T | undefined> {
     try {
       const saved = parseChecked(await readFile(path, 'utf8')) as T

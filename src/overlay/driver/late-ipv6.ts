@@ -23,7 +23,7 @@ export interface LateIpv6Options {
 const LOOK_MS = 5000
 const DISABLING = /^net\.ipv6\.conf\..*\.disable_ipv6$/
 
-/** Never rejects. */
+/** Checks every few seconds for containers that need an IPv6 address and adds it, until the signal aborts. Never rejects. */
 export async function runLateIpv6(options: LateIpv6Options, signal: AbortSignal): Promise<void> {
   const { host, clock, log } = options
   const { engine } = host
@@ -44,7 +44,7 @@ export async function runLateIpv6(options: LateIpv6Options, signal: AbortSignal)
   }
 }
 
-/** @returns false if this must be tried again */
+/** Gives one container its IPv6 address, unless the container has disabled IPv6. Returns false if the caller must try again later. */
 async function settle(
   { host, containers, commands }: LateIpv6Options,
   { local, ipv6Prefix = DEFAULT_NODE_RANGES.ipv6Prefix }: EngineEndpoint,

@@ -27,7 +27,10 @@ export interface DriverHost {
   /** Asks the Docker Engine for the networks that are missing in `engine`. */
   readonly recall?: () => Promise<void>
   readonly state: () => DesiredState
-  /** Resolves when the kernel has the network. @throws {CodedError} NETWORK_UNKNOWN after a timeout */
+  /**
+   * Resolves when the kernel has the network.
+   * @throws {CodedError} NETWORK_UNKNOWN after a timeout
+   */
   readonly network: (networkId: string) => Promise<void>
   /** Creates the container's link. The engine then moves one end of the link from the host's namespace into the container. */
   readonly attach: (local: LocalAttachment) => Promise<unknown>
@@ -145,8 +148,9 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
 }
 
 /**
- * Whether containers on this network need an IPv6 address on the gateway network. They do if this machine has IPv6, or if another node can
- * forward IPv6 clients to them. A needless address delays the start, since engines before 25 run two processes to add it.
+ * Whether a container's attachment to this network needs an IPv6 address from the driver. On the egress and ingress networks it does if
+ * this machine has a global IPv6 address. On the ingress network it also does if another node has one, since that node may forward IPv6
+ * clients. A needless address would delay the container's start, since engines before 25 run two processes to add it.
  */
 export function needsIpv6(own: Ipv6Support | undefined, { networks, peers }: DesiredState, networkId: string): boolean {
   if (!carriesIpv6(gatewayNetwork(networks.values())?.mtu ?? 0)) return false
@@ -185,7 +189,10 @@ class Siblings {
     this.#underWay.set(sandbox, [...(this.#underWay.get(sandbox) ?? []), outcome])
   }
 
-  /** Waits for all links of a container. @throws the first error */
+  /**
+   * Waits for all links of a container.
+   * @throws the first error
+   */
   async all(sandbox: string): Promise<void> {
     const outcomes = await Promise.all(this.#underWay.get(sandbox) ?? [])
     this.#underWay.delete(sandbox)
@@ -215,12 +222,13 @@ async function join(host: DriverHost, siblings: Siblings, request: Answer): Prom
   }
   const DstPrefix = await host.containerSetup.joined(local, known.linkName)
   const { gateway } = networkOf(host, request)
-  // The gateway must match the address that the engine was given, even if the cluster's IPv6 prefix has changed since.
+  // Derive the IPv6 gateway from the prefix in which the container got its address, even if the cluster's prefix has changed since.
   const { ipv6Prefix = DEFAULT_NODE_RANGES.ipv6Prefix } = known
   const InterfaceName = { SrcName: containerPort(endpointId), DstPrefix }
   if (!gateway) return { InterfaceName, DisableGatewayService: true }
   if (local.others === 'gateway') {
-    // No default gateway here: among several, the engine would choose by network name. Only the name server is routed through this link.
+    // Another network has the default route. If this one offered a gateway too, the engine would choose between them by network name. So
+    // this link gets only a route to the name server.
     const StaticRoutes = [{ Destination: `${DNS_ADDRESS}/32`, RouteType: NEXT_HOP, NextHop: gateway.address }]
     return { InterfaceName, DisableGatewayService: true, StaticRoutes }
   }
@@ -260,7 +268,7 @@ function networkOf(host: DriverHost, request: Answer) {
   return { network, gateway: gatewayOf(host.state(), network) }
 }
 
-/** `undefined`: containers have no default route through this network. */
+/** Returns the containers' default gateway on the egress or ingress network; `undefined` for other networks, which offer none. */
 export function gatewayOf(
   state: DesiredState,
   { networkId, subnets: [subnet = ''] }: EngineNetwork,

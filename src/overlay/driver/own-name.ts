@@ -8,7 +8,10 @@ import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 /** Larger files are left alone: the container can write to the file, so it may have any size. */
 const FILE_BYTES_MAX = 1024 * 1024
 
-/** Removes `::ffff:` from IPv4 addresses, and removes the lines of addresses in these subnets, except for their gateways. */
+/**
+ * Returns the corrected text of a hosts file: IPv4 addresses lose the prefix `::ffff:`, and lines with an address in one of `subnets` are
+ * removed. A line for the gateway address of such a subnet stays.
+ */
 export function correctedHosts(hosts: string, subnets: readonly string[]): string {
   const cidrs = subnets.flatMap((subnet) => parseCidr(subnet) ?? [])
   const isHidden = (line: string) => {
@@ -39,7 +42,7 @@ export async function restoreOwnName(
   { Id, HostsPath = '', Config }: NamedContainer,
   addresses: readonly string[],
 ): Promise<void> {
-  // Any other path is a file that the user has mounted.
+  // If the hosts file is not the one that the engine created, the user has mounted it, and it must stay unchanged.
   if (!HostsPath.endsWith(`/${Id}/hosts`)) return
   const full = [Config?.Hostname, Config?.Domainname].filter(Boolean).join('.')
   const names = [...new Set([full, full.split('.')[0]])].join(' ')

@@ -1,18 +1,21 @@
-// Decides when to compare the kernel with the desired state. Such an audit finds changes that neither the Watcher nor `hostSigns` reports.
-// It starts about 20 programs, so it is a large part of an idle node's load.
+// Decides when an audit is due. An audit compares the kernel with the desired state, to find changes that neither the Watcher nor
+// `hostSigns` reports. Each audit starts about 20 programs, so audits are a large part of an idle node's load.
 
 export interface AuditFacts {
-  /** since the last audit */
+  /** Time since the last audit. */
   readonly elapsedMs: number
-  /** audits since the last change or repair */
+  /** Number of audits since the last change or repair. */
   readonly calmAudits: number
-  /** changes may stay unnoticed, or something that failed must be tried again */
+  /** True if changes to the kernel could currently go unnoticed, or if a failed operation must be tried again. */
   readonly isInDoubt: boolean
   readonly hasHostChanged: boolean
 }
 
 const EVERY_MS = { inDoubt: 15_000, afterChange: 60_000, atRest: 300_000 } as const
-/** Two, because the counters of stopped tasks and a crashed engine's leftovers are removed only by the second audit that sees them. */
+/**
+ * Number of audits that run at the shorter interval after a change. Two are needed, because only the second audit removes the packet
+ * counters of stopped tasks and the end points that a crashed engine left behind.
+ */
 const AUDITS_AFTER_CHANGE = 2
 
 export function isAuditDue({ elapsedMs, calmAudits, isInDoubt, hasHostChanged }: AuditFacts): boolean {

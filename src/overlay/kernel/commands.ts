@@ -100,7 +100,10 @@ export class Commands {
   }
 }
 
-/** Returns the tool's output. @throws {CodedError} KERNEL_REFUSED with the tool's error message */
+/**
+ * Returns the tool's output.
+ * @throws {CodedError} KERNEL_REFUSED with the tool's error message
+ */
 export function succeed(result: CommandResult, what: string): string {
   if (result.status !== 0) throw new CodedError('KERNEL_REFUSED', `${what}: ${problemOf(result)}`)
   return result.stdout

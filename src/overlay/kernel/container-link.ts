@@ -110,7 +110,8 @@ export async function renumberContainerLink(
 }
 
 /**
- * Gives a container's link an IPv6 address and a route. If another network has the default route, ours is only for replies.
+ * Gives a container's link an IPv6 address and a default route. If the container already has an IPv6 default route through another network,
+ * the new route applies only to packets from the new address, such as replies.
  * @param address in CIDR notation
  * @returns false if the engine has not set up the link yet
  * @throws {CodedError} KERNEL_REFUSED

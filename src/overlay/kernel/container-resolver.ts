@@ -16,12 +16,15 @@ export interface ResolverPath {
 
 const TABLE = 'ip swarmctl'
 const LOOPBACK = '127.0.0.1'
-/** Replaces RESOLVER_ADDRESS in queries whose source address was rewritten, so that the rules can recognise their answers. */
+/**
+ * Temporary destination of queries from 127.0.0.1, whose source address the rules rewrite. The answers then come from this address, so the
+ * rules can recognise them and restore the original addresses.
+ */
 const STAND_IN = '127.77.53.11'
 
 /**
- * Chooses how a container reaches the name server; `undefined`: it has no IPv4 address on the data plane. The gateway of an overlay
- * comes first, since it stays reachable when a VPN client takes the default route.
+ * Chooses the addresses with which a container reaches the name server. Returns `undefined` if the container has no IPv4 address on our
+ * networks. An overlay's gateway is preferred to DNS_ADDRESS, since it stays reachable when a VPN client takes over the default route.
  */
 export function resolverPath(
   attachments: readonly LocalAttachment[],
@@ -42,9 +45,9 @@ export function resolverPath(
 }
 
 /**
- * Returns the `nft` script that replaces the container's rules. Without `path`, only the rule from `refusal` remains.
- * The kernel routes no packet from or to 127.0.0.1 over a link, so this address is replaced before routing and restored after it.
- * `route_localnet` would be simpler, but it opens the container's loopback ports to its neighbours.
+ * Returns the `nft` script that replaces the container's DNS rules. If `path` is undefined, the new rules only refuse queries.
+ * The kernel routes no packet from or to 127.0.0.1 over a link, so the rules replace this address in queries and restore it in answers. The
+ * sysctl `route_localnet` would be simpler, but it opens the container's loopback ports to its neighbours.
  * @param gateways gateway addresses of the overlays that the container has been on
  */
 export function resolverScript(path: ResolverPath | undefined, gateways: Iterable<string>): string {
@@ -70,7 +73,10 @@ export function resolverScript(path: ResolverPath | undefined, gateways: Iterabl
 `
 }
 
-/** Makes queries fail at once. After a container has left our networks, an older engine would still ask our name server and wait 4 s. */
+/**
+ * Returns rules that make DNS queries to `servers` fail at once. Without them, an older engine would still ask our name server for a
+ * container that has left our networks, and would wait 4 s for an answer.
+ */
 function refusal(servers: readonly string[]): string {
   return `table ${TABLE} {
   chain gone {

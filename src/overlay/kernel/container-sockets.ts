@@ -54,8 +54,8 @@ export function inboundOf(listing: string, addresses: readonly string[]): Inboun
 }
 
 /**
- * Whether the client sent the latest data. The times do not show this for a first request: the kernel sets both when the connection opens,
- * and the request usually arrives within the same tick.
+ * Whether the client sent the latest data on the connection. A first request needs a check of its own: the kernel sets `lastrcv` and
+ * `lastsnd` when the connection opens, and the request usually arrives within the same clock tick, so both values are equal.
  */
 function awaitsAnswer(line: string): boolean {
   return isFirstRequest(line) || sinceMs(line, 'lastrcv') < sinceMs(line, 'lastsnd')

@@ -45,7 +45,7 @@ export interface Surroundings {
   readonly config: DataPlaneConfig
   readonly ipv6: boolean
   readonly self: Self | undefined
-  /** Whether `self.address` belongs to the host, and not to a NAT. */
+  /** Whether a link of the host has `self.address`. False if the node is behind a NAT and that address is the NAT's. */
   readonly hasAddress: boolean
   readonly networks: ReadonlyMap<string, OverlayNetwork>
   readonly peersByNumber: ReadonlyMap<number, Peer>
@@ -62,8 +62,8 @@ export interface Surroundings {
 }
 
 /**
- * Priority of the routing rule for packets without a peer's mark. The rules of the peers have priorities from 10,000
- * on, so they come later, and these packets skip them all.
+ * Priority of the routing rule for packets that carry no peer's mark (see `peerMark`). It comes before the rules for the peers, whose
+ * priorities start at 10,000, so unmarked packets skip all those rules.
  */
 const UNMARKED_PRIORITY = 9999
 const PEER_MARK_BIT = 0x20000
@@ -129,7 +129,10 @@ function gatewayLinks(around: Surroundings): readonly KernelEntry[] {
   return entries
 }
 
-/** The kernel cannot send from an address that the host lacks. With the unspecified address, it takes the source from the route. */
+/**
+ * Returns the source address of tunnel packets. The kernel cannot send from an address that the host lacks. In that case the result is the
+ * unspecified address, which lets the kernel take the source address from the route.
+ */
 function tunnelSource({ address }: Self, { hasAddress }: Surroundings): string {
   if (hasAddress) return normal(address)
   return address.includes(':') ? '::' : '0.0.0.0'

@@ -179,7 +179,7 @@ export class DesiredKernel {
   /** Keys of all records, both in the current state and in the previous one. */
   #everything(): readonly DataPlaneKey[] {
     const { peers, networks, endpoints, services } = this.#state
-    // a removed record may have had no kernel entry, so `#keysOf` is not enough
+    // `#keysOf` misses removed records that had no kernel entry, so the keys of `#numbers` and `#groupsOf` are added below.
     const known = [...this.#keysOf.keys()].flatMap((subject) => {
       const key = keyOf(subject)
       return key ? [key] : []
@@ -308,7 +308,7 @@ export class DesiredKernel {
     if (!this.#touched.has(key)) this.#touched.set(key, old)
     const waiting = this.#waiting.get(key)?.filter((claim) => claim.subject !== subject) ?? []
     if (entry) {
-      // an unchanged entry that is waiting does not replace the entry in use
+      // If this record's entry is already in `#waiting` and has not changed, it stays there and does not displace the entry in use.
       if (this.#waiting.get(key)?.some((claim) => claim.subject === subject && sameEntry(claim.entry, entry))) return
       if (old && owner !== undefined && owner !== subject)
         this.#setWaiting(key, [...waiting, { subject: owner, entry: old }])

@@ -16,9 +16,15 @@ export interface EngineChains {
   readonly postrouting: string
 }
 
-/** Other bridges with names like the engine's may be left over from an earlier installation. */
+/**
+ * Bridges whose presence shows that the engine should have firewall rules. Bridges named `br-…` are not used for this, since they may be
+ * left over from an earlier installation.
+ */
 const KNOWN_BRIDGES = [ENGINE_GATEWAY_BRIDGE, 'docker0']
-/** Rules are missing for a moment while the engine starts, and after a reload of firewalld, which makes the engine rewrite them. */
+/**
+ * The engine's rules are reported as lost only after they have been missing for this long. They are missing for a moment while the engine
+ * starts, and after a reload of firewalld until the engine has rewritten them.
+ */
 const GRACE_MS = 10_000
 
 const LOST: DataPlaneProblem = {
@@ -59,7 +65,7 @@ export class EngineRules {
     return this.#isLost ? [LOST] : []
   }
 
-  /** Never throws. */
+  /** Checks whether the engine's firewall rules exist, and updates `problems` and `isInDoubt`. Never throws. */
   async look({ addresses }: HostSurvey): Promise<void> {
     const bridge = KNOWN_BRIDGES.find((name) => addresses.some(({ device }) => device === name))
     const isMissing = bridge !== undefined && (await this.#isMissing(bridge))
@@ -73,7 +79,8 @@ export class EngineRules {
     if (!chains || hasEngineRules(chains, bridge, true)) return false
     const engine = (await runningEngines()).find(({ hasFirewall }) => hasFirewall)
     if (!engine || hasEngineRules(chains, bridge, engine.masquerades)) return false
-    // The engine may use the other variant of iptables, or nftables. A call of iptables-legacy would create its tables.
+    // The engine's rules may be in the other variant of iptables, or in nftables. iptables-legacy is called only if its tables already
+    // exist, because the call would create them.
     const hasLegacy = (await readFile('/proc/net/ip_tables_names', 'utf8').catch(() => '')) !== ''
     for (const tool of hasLegacy ? ['iptables-legacy', 'iptables-nft'] : []) {
       const other = await this.#list(tool)
@@ -82,7 +89,7 @@ export class EngineRules {
     return (await this.#command(['nft', 'list', 'table', 'ip', 'docker-bridges'])).status !== 0
   }
 
-  /** `undefined`: the chains cannot be read. */
+  /** Lists the chains with this variant of iptables. Returns `undefined` if they cannot be read. */
   async #list(tool: string): Promise<EngineChains | undefined> {
     const list = (table: string, chain: string) => this.#command([tool, '-w', '5', '-t', table, '-S', chain])
     const all = await Promise.all([list('filter', 'FORWARD'), list('nat', 'PREROUTING'), list('nat', 'POSTROUTING')])

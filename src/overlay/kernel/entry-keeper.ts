@@ -225,7 +225,7 @@ export class EntryKeeper {
         [...batch.args, '-batch', '-'],
         `${batch.lines.join('\n')}\n`,
       )
-      // an error must not be taken for an empty namespace
+      // Throw if the command failed: its empty output would look like a namespace without entries.
       return outputsOf(batch, succeed(result, "cannot read the data plane's network namespace"))
     }
     const texts = (await Promise.all(OBSERVE_BATCHES.map(read))).flat()

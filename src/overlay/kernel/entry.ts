@@ -225,8 +225,9 @@ export function linkLine(
 }
 
 /**
- * Returns an interface index far above those that the kernel assigns. If both ends of a veth have the same index, the kernel reports their
- * carrier up to a second late, and a program that lists its links at startup finds none.
+ * Returns the interface index for a container's bridge port. It is far above the indexes that the kernel assigns, so that the two ends of
+ * the veth never have the same index. With equal indexes, the kernel reports the carrier up to a second late, and a program in the
+ * container that lists its links at startup finds none.
  */
 function portIndex(device: string): number {
   return 2 ** 30 + (createHash('sha256').update(device).digest().readUInt32BE() >>> 2)

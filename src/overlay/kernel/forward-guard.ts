@@ -1,6 +1,7 @@
-// Keeps a host that did not forward packets from becoming a router when the data plane enables forwarding. A chain at the end of FORWARD
-// (the guard) drops all that no rule has accepted. A DROP policy would not work: with br_netfilter it also drops packets within a bridge,
-// and engines before 27 write no rules that accept IPv6. The guard accepts nothing, so it opens no firewall.
+// The data plane must enable IP forwarding on the host. If forwarding was off before, this must not turn the host into a router. So a chain
+// at the end of FORWARD (the guard) drops all packets that no rule has accepted. The guard itself accepts nothing, so it opens no firewall.
+// A DROP policy would not work instead: with br_netfilter it also drops packets within a bridge, and engines before 27 write no rules that
+// accept IPv6.
 
 export const GUARD_CHAIN = 'SWARMCTL-FORWARD'
 export const GUARD_JUMP = `-j ${GUARD_CHAIN}`
@@ -18,7 +19,7 @@ export interface GuardView {
   /** Output of `iptables -S` for GUARD_CHAIN; `undefined`: the chain does not exist. */
   readonly guard: string | undefined
   readonly bridges: readonly HostBridge[]
-  /** True if the engine has no rules for this IP family, so that only the chain's policy applies to its packets. */
+  /** True if the engine writes no rules for this IP family, so that only the policy of FORWARD applies to its containers' packets. */
   readonly isUnfiltered: boolean
 }
 
@@ -34,7 +35,7 @@ export function guardChanges(view: GuardView): readonly (readonly string[])[] {
     ...wanted.filter((rule) => !present.includes(rule)).map((rule) => `-I ${GUARD_CHAIN} 1 ${rule}`),
     ...present.filter((rule) => rule !== DROP && !wanted.includes(rule)).map((rule) => `-D ${GUARD_CHAIN} ${rule}`),
     ...(present.includes(DROP) ? [] : [`-A ${GUARD_CHAIN} ${DROP}`]),
-    // like a policy, the chain comes after the rules that other programs append
+    // The jump to the guard must be the last rule of FORWARD, so it is moved behind rules that other programs have appended.
     ...(forward.at(-1) === GUARD_JUMP ? [] : [`-A FORWARD ${GUARD_JUMP}`]),
     ...early.map((rule) => `-D FORWARD ${rule}`),
   ]
@@ -42,9 +43,9 @@ export function guardChanges(view: GuardView): readonly (readonly string[])[] {
 }
 
 function exceptions({ bridges, isUnfiltered }: GuardView): readonly string[] {
-  // These bridges may route, since the engine itself enables forwarding for a network with addresses of this IP family.
+  // The guard lets routed packets of these bridges pass: the engine itself enables forwarding for a network with this IP family.
   const routed = bridges.filter(({ isEngines, hasAddress }) => isUnfiltered && isEngines && hasAddress)
-  // A wildcard covers the engine's future bridges, so that containers on a new network need not wait for a rule.
+  // If all bridges named `br-…` are the engine's, a wildcard also covers future ones, so that a new network need not wait for its rule.
   const isPrefixEngines = bridges.every(({ name, isEngines }) => isEngines || !name.startsWith('br-'))
   const within = [...bridges.map(({ name }) => name), ...(isUnfiltered && isPrefixEngines ? ['br-+'] : [])]
   return [

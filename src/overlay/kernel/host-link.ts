@@ -10,7 +10,7 @@ import { engineBridges, forwardChanges, USER_CHAIN } from './forward-chain.ts'
 import { GUARD_CHAIN, guardChanges } from './forward-guard.ts'
 import type { HostSurvey } from './host-survey.ts'
 
-/** Runs a command that changes a firewall. Returns the command as text; empty: it failed. */
+/** Runs a command that changes a firewall. Returns a list with the command's text, or an empty list if the command failed. */
 type Change = (tool: string, args: readonly string[]) => Promise<readonly string[]>
 
 const TOOLS = { 4: 'iptables', 6: 'ip6tables' } as const
@@ -19,7 +19,10 @@ const ENGINE_BRIDGE = /^(br-[0-9a-f]{12}|docker0)$/
 
 const failedResult = (stderr: string) => ({ status: 1, stdout: '', stderr })
 
-/** Mask of the last four bytes of a link address without the third byte, the only one of them that the link subnet determines. */
+/**
+ * Selects the bits of the veth's addresses that stay the same when the cluster's link subnet or IPv6 prefix changes: the last four bytes,
+ * except the third of them.
+ */
 const FIXED_BITS = 0xffff00ffn
 
 interface RawLink {
@@ -35,7 +38,7 @@ function isOurs({ linkinfo, addr_info }: RawLink, address: string): boolean {
   return linkinfo?.info_kind === 'veth' && (addresses.length === 0 || addresses.some((one) => isAlike(one, address)))
 }
 
-/** Whether `other` equals the link's `address`, apart from the bits that the link subnet and the IPv6 prefix determine. */
+/** Whether `other` is the same veth address as `address`, possibly from another setting of the link subnet or the IPv6 prefix. */
 function isAlike(other: string, address: string): boolean {
   const [one, own] = [other, address].map((text) => parseAddress(text)?.value ?? 0n) as [bigint, bigint]
   return (one & FIXED_BITS) === (own & FIXED_BITS)
@@ -45,7 +48,7 @@ export class HostLink {
   readonly #commands: Commands
   readonly #config: DataPlaneConfig
   #engineBridges: readonly string[] = []
-  /** The families that the host forwards only because of the data plane. */
+  /** The IP families that the host forwards only because of the data plane. They get the guard chain (see forward-guard.ts). */
   readonly #guarded = new Set<IpFamily>()
   #firewallProblem = ''
 
@@ -137,14 +140,20 @@ export class HostLink {
     succeed(added, "cannot give IPv6 to the link to the data plane's namespace")
   }
 
-  /** Removes a previous entry address. Its conntrack entries are deleted too, or a busy UDP flow would keep the old address forever. */
+  /**
+   * Removes the route to a previous `entryAddress`. Also deletes the conntrack entries that use this address, since a busy UDP flow would
+   * otherwise keep it forever.
+   */
   async #forgetEntry(address: string): Promise<void> {
     await this.#commands.host('ip', ['route', 'del', `${address}/32`, 'dev', this.#config.hostLink])
     await this.#commands.host('conntrack', ['-D', '--reply-src', address])
     await this.#commands.dataPlane('conntrack', ['-D', '--reply-dst', address])
   }
 
-  /** Removes an address of a previous link subnet or IPv6 prefix, and the IPv6 flows of published ports to the link's other end. */
+  /**
+   * Removes an address from the host's end of the veth after the link subnet or the IPv6 prefix has changed. For an IPv6 address, also
+   * deletes the conntrack entries of connections that published ports redirected to the old address of the veth's other end.
+   */
   async #forgetAddress(address: string, prefix: number): Promise<void> {
     await this.#commands.host('ip', ['addr', 'del', `${address}/${prefix}`, 'dev', this.#config.hostLink])
     const own = parseAddress(address)

@@ -6,7 +6,7 @@ import { networkInterfaces } from 'node:os'
 
 /** Only this much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
 const buffer = Buffer.alloc(256 * 1024)
-/** For a file in /proc/sys, the kernel allocates and clears as much memory as the read asks for. */
+/** Size of one read. It is small because, for a file in /proc/sys, the kernel allocates and clears as much memory as a read asks for. */
 const READ_BYTES = 2048
 
 /** Links of single containers, which are ignored because they come and go all the time. */
@@ -28,12 +28,13 @@ export function hostSigns(settings: readonly string[]): string | undefined {
     .filter((line) => !CONTAINER_LINK.test(line.trim().split(/\s+/).at(-1) ?? ''))
   return JSON.stringify([
     settings.map(settingOf),
-    // appears when the engine loads the module br_netfilter, whose default settings the data plane must change
+    // This folder appears when the engine loads the module br_netfilter. The data plane must then change the module's default settings.
     existsSync('/proc/sys/net/bridge'),
     links,
     links.map((name) => textOf(`/proc/sys/net/ipv6/conf/${name}/mtu`)),
     addresses,
-    // the routes do not show a new address in the same subnet
+    // IPv4 addresses are listed separately, since the routes below stay the same when a link gets a second address in the same subnet as
+    // its first.
     Object.values(networkInterfaces()).flatMap((all = []) =>
       all.flatMap(({ family, address }) => (family === 'IPv4' ? [address] : [])),
     ),

@@ -56,7 +56,7 @@ export function hostSurvey(listing: string): HostSurvey {
   }
 }
 
-/** The link that has this address, in any notation; `undefined`: none has it. */
+/** Returns the name of the link that has the IP address `text`, which may be in any notation; `undefined` if no link has it. */
 export function deviceWith(addresses: readonly HostAddress[], text: string): string | undefined {
   const wanted = parseAddress(text)
   const normal = wanted && formatAddress(wanted)

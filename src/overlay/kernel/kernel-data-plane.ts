@@ -242,7 +242,7 @@ export class KernelDataPlane {
       try {
         await this.#entries.join(local)
       } catch (error) {
-        // the rules must be changed as well, or host-mode ports would lead to a container that does not exist
+        // Remove the container's rules as well as its entries, or its host-mode ports would lead to a container that does not exist.
         this.#desired.detach(local.endpointId)
         await this.#rules.detach(this.#state, local.endpointId, this.#locals).catch(() => {})
         void this.#afterLoss()
@@ -313,7 +313,7 @@ export class KernelDataPlane {
     return this.#rules.traffic(counted)
   }
 
-  /** Whether an audit may find something. This check costs almost nothing, while an audit starts about 20 programs. */
+  /** Whether it is time for an audit (see audit-due.ts). This check costs almost nothing, while an audit starts about 20 programs. */
   get isAuditDue(): boolean {
     const signs = this.#readHostSigns()
     const isBlind = signs === undefined || !this.#watcher.isComplete
@@ -376,7 +376,10 @@ export class KernelDataPlane {
     return this.#checkAgain(() => this.#suspicious)
   }
 
-  /** @param due called just before the check; false: an earlier check has made this one unnecessary */
+  /**
+   * Checks the kernel between two audits, and repairs it.
+   * @param due called just before the check; it returns false if an earlier check has made this one unnecessary
+   */
   async #checkAgain(due: () => boolean, run: (repair: Repair) => Promise<void> = runAll): Promise<void> {
     try {
       await this.#mutex.run(async () => {
@@ -447,7 +450,7 @@ export class KernelDataPlane {
       notes.push(...(await this.#settings.host()), ...opened)
       await this.#rules.followHostLinks(this.#state, this.#locals, this.#hostLink.engineBridges, this.#survey)
       notes.push(...(await this.#settings.forwarding()))
-      // restarts the watcher, whose monitors are still in the old namespace
+      // The namespace was created or named again. Restart the watcher, since its monitors may still run in the old namespace.
       if (renamed && this.#watching) await this.#watcher.start()
     }
     const found = () => {
@@ -458,12 +461,13 @@ export class KernelDataPlane {
     return { parts: [base, entries, host], host, found }
   }
 
-  /** Reads the host's links and addresses. If the tunnels need another source address now, the next repair creates them again. */
+  /** Reads the host's links and addresses. If the tunnels need another source address now, the next repair recreates the tunnels. */
   async #lookAtHost(): Promise<void> {
     this.#survey = hostSurvey(succeed(await this.#commands.host('ip', SURVEY_ARGS), "cannot read the host's addresses"))
     const { self } = this.#state
     if (self && deviceWith(this.#survey.addresses, self.address) !== undefined) this.#seenAddress = self.address
-    // An address that disappears remains the tunnels' source: it may belong to a VPN, and the packets must not take another route.
+    // Once the host has had the node's address, it stays the tunnels' source address even if it disappears. It may belong to a VPN that is
+    // down, and tunnel packets must not take another route then.
     const hasAddress = !self || self.address === this.#seenAddress
     if (hasAddress === this.#desired.surroundings.hasAddress) return
     this.#log.info({ address: self?.address, hasAddress }, "the tunnels' source address changes")

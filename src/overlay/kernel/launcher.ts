@@ -58,7 +58,7 @@ export class Launcher {
     return NOT_STARTED.has(result.status) ? undefined : result
   }
 
-  /** Ends the shells, which keep their namespace alive. Running programs may finish. */
+  /** Ends the shells, since a running shell keeps its network namespace alive. Programs that are already running may finish. */
   close(): void {
     this.#closed = true
     for (const shell of this.#waiting.splice(0)) shell.close()

@@ -35,7 +35,7 @@ export function overlayMtu(
   return Math.max(underlay - overhead, floor)
 }
 
-/** The kernel disables IPv6 on a link with a smaller MTU. 0 means that no MTU is configured. */
+/** Whether a link with this MTU can carry IPv6. The kernel disables IPv6 on links below IPV6_MIN. 0 means that no MTU is configured. */
 export function carriesIpv6(mtu: number): boolean {
   return mtu === 0 || mtu >= IPV6_MIN
 }

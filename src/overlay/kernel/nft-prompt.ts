@@ -31,8 +31,8 @@ export class NftPrompt {
   }
 
   /**
-   * Runs a script as one transaction. The status is -1 if it is unknown whether the kernel applied the change.
-   * @returns undefined if nothing has changed; the caller then runs `nft -f`, which also reports why a script is refused
+   * Runs a script as one transaction. The result has status -1 if it is unknown whether the kernel applied the script.
+   * @returns undefined if the script was not applied. The caller then runs it with `nft -f`, which also reports why a script is refused.
    */
   async run(script: string): Promise<CommandResult | undefined> {
     if (this.#closed || this.#busy || script.length > SCRIPT_LENGTH_MAX) return undefined
@@ -54,7 +54,7 @@ export class NftPrompt {
     }
   }
 
-  /** Ends nft, which keeps its namespace alive. A running script may finish. */
+  /** Ends the nft process, since it keeps its network namespace alive. A script that is already running may finish. */
   close(): void {
     this.#closed = true
     if (!this.#busy) this.#process?.kill()

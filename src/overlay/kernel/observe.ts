@@ -37,7 +37,10 @@ export function outputsOf({ tool, lines }: ObserveBatch, output: string): Observ
   throw new CodedError('KERNEL_UNREADABLE', `${tool} answered ${lines.length} commands with ${texts.length} lines`)
 }
 
-/** Reads the outputs in steps, between which other work can run. @throws {CodedError} KERNEL_UNREADABLE if one is not JSON */
+/**
+ * Reads the outputs in steps, between which other work can run.
+ * @throws {CodedError} KERNEL_UNREADABLE if one is not JSON
+ */
 export function* observedEntrySteps(texts: ObservedTexts): Steps<EntryMap> {
   const [links = '', addresses4 = '', neighbours4 = '', routes4 = '', rules4 = ''] = texts
   const [addresses6 = '', neighbours6 = '', routes6 = '', rules6 = '', fdb = ''] = texts.slice(5)

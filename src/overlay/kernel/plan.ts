@@ -26,7 +26,7 @@ export type Step = readonly Batch[]
 
 export interface Plan {
   readonly adding: readonly Step[]
-  /** Must run only after the nftables rules that refer to the old entries were changed. */
+  /** The steps that remove old entries. They must run only after the nftables rules that refer to these entries were changed. */
   readonly removing: readonly Step[]
   /** Desired entries that the kernel does not have, or has with other properties. */
   readonly missing: readonly KernelEntry[]

@@ -39,8 +39,8 @@ const INNER_BRIDGE: Settings = {
 }
 
 /**
- * The timeout of half-closed connections. By default, conntrack forgets a connection a minute after one side has stopped sending, although
- * the other side may still answer. kube-proxy also raises it to an hour.
+ * conntrack's timeout for half-closed connections. The data plane raises it to an hour, as kube-proxy does. By default, conntrack forgets a
+ * connection a minute after one side has stopped sending, although the other side may still answer.
  */
 const HALF_CLOSED = 'net.netfilter.nf_conntrack_tcp_timeout_close_wait'
 const HALF_CLOSED_SECONDS = '3600'
@@ -54,7 +54,7 @@ const INNER_CONNECTIONS: Settings = {
   'net.netfilter.nf_conntrack_tcp_be_liberal': '1',
   'net.netfilter.nf_conntrack_tcp_timeout_time_wait': '30',
   [HALF_CLOSED]: HALF_CLOSED_SECONDS,
-  // ../rules/balanced-replies.ts recognises long-lived connections by their timeout, and must still do so at the client's FIN
+  // ../rules/balanced-replies.ts recognises open connections by their long timeout, so the timeout must stay long after the client's FIN.
   'net.netfilter.nf_conntrack_tcp_timeout_fin_wait': HALF_CLOSED_SECONDS,
 }
 
@@ -112,7 +112,10 @@ export class KernelSettings {
     this.#seen = { host, dataPlane }
   }
 
-  /** An IPv6 address counts too, since a host may disable IPv6 for all links and then enable it for a single link. */
+  /**
+   * Whether the host uses IPv6: it is enabled for all links, or a link has a global IPv6 address. The second test is needed because a host
+   * may disable IPv6 for all links and then enable it for a single link.
+   */
   get hostIpv6(): boolean {
     return this.#hasIpv6Address || this.#seen.host.get(IPV6_OFF) === '0'
   }
@@ -140,7 +143,10 @@ export class KernelSettings {
     ]
   }
 
-  /** Must be called only after the forward guard (forward-guard.ts) is set up for the families in `hostUnforwarded`. */
+  /**
+   * Changes the host's settings, which includes enabling forwarding. Must be called only after the forward guard (forward-guard.ts) is set
+   * up for the families in `hostUnforwarded`.
+   */
   async host(): Promise<readonly string[]> {
     // a timeout that the administrator has changed is kept
     const isUntouched = this.#seen.host.get(HALF_CLOSED) === HALF_CLOSED_KERNEL_SECONDS

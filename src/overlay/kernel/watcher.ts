@@ -148,7 +148,7 @@ export class Watcher {
       this.#lastEventMs = this.#options.clock.nowMs()
       if (this.blind || this.foreignRules) this.#noteLoss()
     })
-    // `nft monitor destroy` would be enough here, but it is a syntax error since nft 1.0.7
+    // This monitor reports all events. A filter for deletions (`nft monitor destroy`) is a syntax error since nft 1.0.7.
     this.#watch('host', hostNamespacePath, ['nft', 'monitor'], (line) => {
       const { hostTable, hostLost, firewallChanged } = this.#options
       this.#hostEvents++

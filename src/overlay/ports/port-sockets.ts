@@ -55,7 +55,7 @@ function listening(server: Server, options: { readonly host: string; readonly po
 const UNSUPPORTED: ReadonlySet<string | undefined> = new Set(['EAFNOSUPPORT', 'EADDRNOTAVAIL', 'EINVAL'])
 
 /**
- * Tries the forms (IPv6, IPv4) in order, and uses the first one that this kernel supports.
+ * Opens a socket with each of `forms` (its IPv6 and IPv4 variants) in turn, and returns the first socket that this kernel supports.
  * @throws the first error that is not about missing support, such as EADDRINUSE; the last error if no form is supported
  */
 async function firstSupported<F, T>(forms: readonly F[], open: (form: F) => Promise<T>): Promise<T> {

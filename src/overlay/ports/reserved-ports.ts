@@ -77,8 +77,8 @@ export class ReservedPorts {
   }
 
   /**
-   * Reserves these published ports on the node's current addresses, and releases all other published ports. Tries again if
-   * another program used a port before. Ports of `claim` stay reserved. Returns whether `served` or `problems` changed.
+   * Reserves these published ports on the node's current addresses, and releases all other published ports. A port that another program
+   * used at the last call is tried again. Host-mode ports (see `claim`) stay reserved. Returns whether `served` or `problems` changed.
    */
   set(ports: readonly HostPort[]): Promise<boolean> {
     return this.#mutex.run(() => this.#set(ports))

@@ -1,4 +1,5 @@
-// The desired state that this node applies: the leader's records, plus this node's own `doubt` on end points that it should avoid.
+// Builds the desired state that this node applies. It consists of the leader's records, with the field `doubt` set on those end points that
+// this node should avoid because their task is dead or the tunnel to their node is broken.
 
 import type { DataPlaneKey, Doubt, OverlayEndpoint } from '../../api/data-plane.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
@@ -14,7 +15,7 @@ export class Bypass {
     this.#records = records
   }
 
-  /** A live view, not a copy. */
+  /** The desired state with this node's doubts. It is a live view, not a copy. */
   get state(): DesiredState {
     return { ...this.#records(), endpoints: this.#endpoints }
   }

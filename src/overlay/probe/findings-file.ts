@@ -1,5 +1,6 @@
-// Saves the paths and tasks that this node avoids, so that a restarted swarmd-net does not use them until its probes fail again. The file
-// exists only while there are findings. A damaged file is ignored, since probes and notices produce the findings again.
+// Saves the findings of PathWatch: the broken tunnels and dead tasks that this node avoids. Without this file, a restarted swarmd-net would
+// use them again until it had found each fault anew. The file exists only while there are findings. A damaged file is ignored, since
+// PathWatch finds the faults again.
 
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { type Findings, NO_FINDINGS } from './path-watch.ts'

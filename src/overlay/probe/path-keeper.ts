@@ -1,4 +1,5 @@
-// Connects PathWatch to a real node: opens its socket in the data plane's namespace, saves its findings and applies them to the state.
+// Runs PathWatch on a real node: opens a UDP socket for it in the data plane's namespace, saves the faults that it finds, and marks the
+// affected end points in the desired state.
 
 import type { Socket } from 'node:dgram'
 import { join } from 'node:path'
@@ -44,7 +45,7 @@ export class PathKeeper {
   readonly #openings = new Mutex()
   #config: DataPlaneConfig | undefined
   #socket: { readonly name: string; readonly udp: Socket } | undefined
-  /** Whether a peer needs the socket. It is not opened before that, because opening it starts a process. */
+  /** Whether there has been a peer to probe. The socket is opened only then, because opening it starts a process. */
   #isWanted = false
   /** The peers' addresses on the gateway network, by node number. */
   readonly #addresses = new Map<number, string | undefined>()

@@ -1,4 +1,5 @@
-// The datagrams between data planes: probes, which the peer's kernel sends back unchanged, and notices, which its swarmd-net reads.
+// The two kinds of datagrams that nodes exchange to find faults. A probe is sent back unchanged by the peer's kernel. A notice is read by
+// the peer's swarmd-net.
 
 export interface Echo {
   readonly kind: 'echo'
@@ -16,7 +17,7 @@ export interface Notice {
   readonly deadTaskIds: readonly string[]
   /** Numbers of nodes that have just stopped answering the sender. The receiver probes them itself. */
   readonly suspects: readonly number[]
-  /** The sender has some of the receiver's tasks listed as dead, and asks for the current list. */
+  /** True if the sender lists some of the receiver's tasks as dead, and asks the receiver for its current list of dead tasks. */
   readonly asks: boolean
 }
 

@@ -6,7 +6,7 @@ import { gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { LISTED_MAX } from './path-messages.ts'
 
-/** A gateway network tunnel to one peer. The overlays use the same UDP port and route, so its probes cover them too. */
+/** The gateway network's tunnel to one peer. Probes of this tunnel also test the overlays, which use the same UDP port and route. */
 export interface Path {
   readonly peer: Peer
   readonly encrypted: boolean

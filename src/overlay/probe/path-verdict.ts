@@ -32,12 +32,15 @@ export function carriedBytes({ recent }: PathVerdict): number {
   return Math.max(0, ...recent.filter((bytes) => bytes !== WHOLE))
 }
 
-/** Whether the last probe contradicts the verdict. */
+/** Whether the last probe contradicts `isBroken`: it succeeded on a broken path, or failed on a working one. */
 export function isInDoubt({ recent, isBroken }: PathVerdict): boolean {
   return isBroken ? recent.at(-1) === WHOLE : recent.length > 0
 }
 
-/** The packet sizes for the next probe. If only smaller packets pass, each probe finds one more bit of the largest size that does. */
+/**
+ * Returns the sizes of the packets for the next probe. If the path drops full-sized packets, the sizes rise in powers of two from the
+ * largest size known to pass, so that successive probes close in on the path's real limit.
+ */
 export function probeSizes(verdict: PathVerdict, mtu: number): readonly number[] {
   if (verdict.recent.length === 0) return [mtu]
   const carried = carriedBytes(verdict)

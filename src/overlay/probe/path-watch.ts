@@ -21,14 +21,14 @@ import {
 
 export interface Findings {
   readonly paths: readonly FoundPath[]
-  /** Includes this node's own dead tasks. */
+  /** For each node, including this one: its tasks that are gone or have failed, although their records still say `serving`. */
   readonly deadTasks: readonly { readonly nodeId: string; readonly taskIds: readonly string[] }[]
 }
 
 export interface FoundPath {
   readonly nodeId: string
   readonly encrypted: boolean
-  /** the largest packet that passes inside the tunnel; 0: none */
+  /** Size of the largest packet that passes through the tunnel; 0 if no packet passes. */
   readonly carriedBytes: number
   /** The value for `BrokenPath.mtu`; set once the fault has been stable for REPORT_AFTER_MS. */
   readonly reportedMtu?: number | undefined
@@ -49,16 +49,22 @@ export interface PathWatchOptions {
 
 export const NO_FINDINGS: Findings = { paths: [], deadTasks: [] }
 
-/** Equals the period of this process's other timers, so that a round causes no extra wake-up. */
+/** Time between two rounds of probes. It equals the period of this process's other timers, so that a round causes no extra wake-up. */
 const ROUND_MS = 2_000
-/** Time between two steps while probes or notices are pending. An answer that takes longer counts for the next probe. */
+/** Time between two steps while probes or notices are pending. An answer that arrives later than this is credited to the next probe. */
 const STEP_MS = 500
 const PEERS_PER_ROUND = 10
-/** Limit for one step: of the doubtful paths that are probed, and of the peers that get a notice. */
+/** Each step probes at most this many paths that are in doubt, and spreads news to at most this many peers. */
 const PER_STEP = 32
-/** After these numbers of failed probes, other nodes are told. In a large cluster, their own probes would reach the peer much later. */
+/**
+ * When a path has failed this many probes in a row, other nodes are asked to probe that peer too. In a large cluster, their regular rounds
+ * would reach the peer much later.
+ */
 const SUSPECT_AFTER: ReadonlySet<number> = new Set([2, 3, 4])
-/** Longer than the leader needs to notice that a node is down, so that the paths to such a node are not reported. */
+/**
+ * A broken path is reported to the leader only after this time. The leader notices sooner that a node is down, so the paths to such a node
+ * are not reported.
+ */
 const REPORT_AFTER_MS = 15_000
 
 interface Watched {
@@ -76,7 +82,7 @@ export class PathWatch {
   #peers: readonly (readonly Watched[])[] = []
   #probeTurn: number
   #noticeTurn: number
-  /** Paths whose full-sized probe has not come back yet, each with the size of the largest packet that has. */
+  /** Paths whose full-sized probe packet has not come back yet. The value is the size of the largest smaller packet that has come back. */
   readonly #open = new Map<Watched, number>()
   /** This set and `#broken` are used as queues, in insertion order. */
   readonly #inDoubt = new Set<Watched>()

@@ -15,8 +15,8 @@ const BETWEEN_MS = 20
 const SILENT_MAX = 3
 const PARALLEL = 64
 /**
- * Number of datagrams that test the MTU. One is not enough: a kernel limits the errors that it sends per second, so a datagram that
- * is too large may get none.
+ * Number of datagrams that test the MTU. One is not enough: the target's kernel limits how many ICMP errors it sends per second, so even a
+ * datagram that has arrived may get no answer.
  */
 const DATAGRAMS = 3
 const DATAGRAM_WITHIN_MS = 500

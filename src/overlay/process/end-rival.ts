@@ -1,5 +1,6 @@
-// Stops a swarmd-net that runs outside systemd's unit, started by hand or by an older swarmd. Nobody can reach it, since systemd has
-// replaced its sockets, and its lock would keep the unit from starting until the next boot.
+// Stops a swarmd-net that runs outside the systemd unit, because it was started by hand or by an older swarmd. Nobody can reach such a
+// process once systemd has replaced its sockets. Its lock on the state directory would also keep the unit from starting until the next
+// boot.
 
 import { poll } from '../../lib/async/poll.ts'
 import type { Log } from '../../lib/log.ts'

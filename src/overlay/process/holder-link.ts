@@ -68,7 +68,10 @@ export class HolderLink {
     return this.#pid
   }
 
-  /** Waits until the holder has sent all its sockets. @throws {CodedError} HOLDER_SILENT */
+  /**
+   * Waits until the holder has sent all its sockets.
+   * @throws {CodedError} HOLDER_SILENT
+   */
   async start(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       const timer = this.#options.clock.setTimer(START_TIMEOUT_MS, () =>

@@ -42,7 +42,10 @@ export async function candidates(stateDirectory: string): Promise<readonly numbe
   return [...own, ...free]
 }
 
-/** Stores that the node with this state directory has this instance number. @throws system errors */
+/**
+ * Stores that the node with this state directory has this instance number.
+ * @throws system errors
+ */
 export async function noteInstance(instance: number, stateDirectory: string): Promise<void> {
   await mkdir(NOTES, { recursive: true, mode: 0o755 })
   await writeFile(join(NOTES, String(instance)), `${stateDirectory}\n`)

@@ -35,7 +35,7 @@ export async function removeDataPlane(
   if (await stopServer(control, clock)) say('stopped swarmd-net')
   const lock = await takeLock(options.stateDirectory, clock)
   if (!lock) {
-    // Stop here: a running swarmd-net without its sockets and state would be unreachable.
+    // Remove nothing: the running swarmd-net would lose its sockets and state, and nobody could reach it.
     say('another swarmd-net has been started: nothing is removed')
     return
   }

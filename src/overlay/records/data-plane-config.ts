@@ -36,7 +36,7 @@ export interface DataPlaneConfig {
   /** Subnets of the veth, in CIDR notation. */
   readonly linkSubnet: string
   readonly linkSubnetV6: string
-  /** This field and the next are copied from NodeRanges. */
+  /** The cluster's IPv6 prefix. This field and `backendSubnet` are copied from NodeRanges, which describes them. */
   readonly ipv6Prefix: string
   readonly backendSubnet: string
   /**
@@ -55,8 +55,9 @@ export const LINK_PREFIX = 30
 export const LINK_PREFIX_V6 = 126
 export const DATA_PLANE_TABLE = 'swarmctl'
 /**
- * Address of the containers' name server, which exists only in the data plane's namespace. It cannot change, because the engine keeps it in
- * the settings of containers. It lies in the default link subnet, in the /30 with the index DNS_SLOT, which no veth gets.
+ * Address of the containers' name server. The address exists only in the data plane's namespace. It must never change, because the engine
+ * stores it in the settings of containers. The default link subnet is divided into /30 blocks, one for each node's veth to the host; this
+ * address is in block number DNS_SLOT, which no veth gets.
  */
 export const DNS_ADDRESS = '169.254.77.53'
 const DNS_SLOT = 13
@@ -69,13 +70,19 @@ export const TAILSCALE_LINK = /^tailscale\d+$/
 
 /** Bridge of the gateway network, to which containers' default routes lead. */
 export const GATEWAY_BRIDGE = 'brg'
-/** Fixed, since containers cache this MAC and must still reach the bridge after the gateway network or the address ranges change. */
+/**
+ * MAC of GATEWAY_BRIDGE. It is fixed because containers cache it, and must still reach the bridge after the gateway network or the
+ * cluster's address ranges have changed.
+ */
 export const GATEWAY_BRIDGE_MAC = '02:42:64:60:00:01'
 /** VXLAN device of the gateway network, through which packets are routed to other nodes. */
 export const GATEWAY_TUNNEL = 'vxg'
 /** VXLAN device of the gateway network for packets over WireGuard. It has the VNI of GATEWAY_TUNNEL, but another UDP port. */
 export const GATEWAY_TUNNEL_ENCRYPTED = 'vxge'
-/** Offsets of the gateway network and of the link in the IPv6 prefix. The last 32 bits of their addresses are an IPv4 address. */
+/**
+ * Offsets of two subnets within the cluster's IPv6 prefix: that of the gateway network, and that of the veth between the host and the data
+ * plane. In both subnets, the last 32 bits of an IPv6 address are the corresponding IPv4 address.
+ */
 const GATEWAY_V6 = 1n << 64n
 const LINK_V6 = 2n << 64n
 /** Link-local address of every bridge. Without one, the kernel sends no neighbour solicitations for packets that it forwards. */
@@ -137,7 +144,10 @@ export function entryAddresses({ entryAddress, dataPlaneLinkAddressV6 }: DataPla
   return [entryAddress, dataPlaneLinkAddressV6]
 }
 
-/** UDP port of a node's VXLANs over WireGuard. @param plainPort the node's port for unencrypted VXLANs (`Peer.port`) */
+/**
+ * UDP port of a node's VXLANs over WireGuard.
+ * @param plainPort the node's port for unencrypted VXLANs (`Peer.port`)
+ */
 export function encryptedPortOf(plainPort: number): number {
   return plainPort + (plainPort + ENCRYPTED_PORT_OFFSET <= 0xffff ? ENCRYPTED_PORT_OFFSET : -ENCRYPTED_PORT_OFFSET)
 }
@@ -201,8 +211,9 @@ export function encryptedPeerMark(nodeNumber: number): number {
 }
 
 /**
- * Connections from the same client port through two nodes look alike. Conntrack zones (16-bit numbers) keep them apart.
- * Each node has two zones: one for `vxg`, and one for `vxge`.
+ * Returns the conntrack zone (a 16-bit number) for connections that arrive through the unencrypted tunnel from node `nodeNumber`.
+ * Connections that enter the cluster through different nodes can have the same addresses and ports, and the zones keep them apart.
+ * `encryptedPeerZone` returns the zone for the tunnel over WireGuard.
  */
 export function peerZone(nodeNumber: number): number {
   return nodeNumber
@@ -217,11 +228,11 @@ export interface GatewayBlock {
   /** Prefix length of `subnet`. */
   readonly prefix: number
   /**
-   * The second address of the block. On `brg`, it is the gateway of this node's containers. On `vxg`, packets that this
-   * node masquerades come from it.
+   * The second address of the block. On the gateway bridge (`brg`), it is the default gateway of this node's containers. On the gateway
+   * tunnel (`vxg`), it is the source address of packets that this node masquerades.
    */
   readonly address: string
-  /** MAC of `brg` and `vxg`, by which other nodes recognise this node. */
+  /** MAC of the node's gateway bridge and gateway tunnel. Other nodes recognise the node's packets by it. */
   readonly mac: string
   readonly addressV6: string
   /**

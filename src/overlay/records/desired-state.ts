@@ -20,7 +20,7 @@ export interface Self {
   readonly address: string
   /** The cluster's default UDP port for unencrypted VXLANs. */
   readonly dataPathPort: number
-  /** absent: DEFAULT_NODE_RANGES */
+  /** The address ranges that the data plane uses for itself. If absent, DEFAULT_NODE_RANGES applies. */
   readonly ranges?: NodeRanges
 }
 
@@ -72,7 +72,7 @@ export interface LocalAttachment {
   readonly ports?: readonly HostModePort[]
   /** Name servers for names outside the cluster (DNS_DRIVER_OPTION); absent: the name servers of the host. */
   readonly nameServers?: readonly string[]
-  /** Set for a task that is also on networks of the engine. `gateway`: one of those networks has the task's default route. */
+  /** Set for a task that is also on networks which the engine manages itself. `gateway` means that one of them has the default route. */
   readonly others?: OtherNetworks
 }
 

@@ -38,24 +38,33 @@ export function upstreamsOf(option: unknown): readonly string[] {
   return typeof option === 'string' ? option.split(',').filter((server) => server !== '') : []
 }
 
-/** Encodes fallback servers, which the user did not set, for the end of HostConfig.Dns. DNS_ADDRESS is appended as a marker. */
+/**
+ * Returns the entries for the end of HostConfig.Dns that list fallback name servers, which swarmd has chosen and not the user. DNS_ADDRESS
+ * is appended as a marker, so that `usersServers` can tell these entries from the user's.
+ */
 export function asSpares(servers: readonly string[]): readonly string[] {
   return servers.length > 0 ? [...servers, DNS_ADDRESS] : []
 }
 
-/** Label of a plain container whose first name server is an overlay's gateway. Holds that address, since it may leave the overlay. */
+/**
+ * Label of a container that is not a task and whose first name server, set by swarmd, is an overlay's gateway. The label holds that
+ * address, so that the entry in HostConfig.Dns is still recognised as swarmd's after the container has left the overlay.
+ */
 export const NAME_SERVER_LABEL = 'io.swarmctl.name-server'
 
-/** The servers in HostConfig.Dns that the user has set. A list that ends with the marker of `asSpares` contains none of them. */
+/** Returns the servers in HostConfig.Dns that the user has set. The user has set none if the list ends with the marker of `asSpares`. */
 export function usersServers<T>(servers: readonly T[], labels: Readonly<Record<string, unknown>>): readonly T[] {
   if (servers.length > 2 && servers.at(-1) === DNS_ADDRESS) return []
   return servers[0] === DNS_ADDRESS || servers[0] === labels[NAME_SERVER_LABEL] ? servers.slice(1) : servers
 }
 
-/** Option of a task's end points: LocalAttachment.others. */
+/** Driver option of a task's end points. Its value becomes `LocalAttachment.others`. */
 export const ENDPOINT_OTHERS_KEY = 'io.swarmctl.others'
 
-/** Option of a task's end point on the ingress network, if another network has the default route. swarmd then routes the replies. */
+/**
+ * Driver option of a task's end point on the ingress network, set if another network has the task's default route. swarmd then adds a
+ * routing rule in the container, so that replies on published ports go back through the ingress network.
+ */
 export const ENDPOINT_REPLIES_KEY = 'io.swarmctl.replies'
 
 function othersOf(option: unknown): OtherNetworks | undefined {

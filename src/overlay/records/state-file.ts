@@ -35,8 +35,8 @@ export class StateFile {
   }
 
   /**
-   * Reads the saved state, up to the first damaged line. If lines of the last rewrite are missing, the rest is not a valid state, so the
-   * result is empty, as for a file of another format. swarmd sends the whole state after each start.
+   * Reads the saved state, up to the first damaged line. The result is empty if the file has another format, or if some of the lines from
+   * the last rewrite are missing, since only all of them together form a valid state. swarmd sends the whole state after each start anyway.
    */
   async load(): Promise<DesiredStore> {
     const store = new DesiredStore()

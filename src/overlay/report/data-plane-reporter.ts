@@ -9,7 +9,9 @@ import { ReportBoard } from './report-board.ts'
 
 export interface DataPlaneReporterOptions {
   readonly self: () => Self | undefined
-  /** Returns a faster way to run programs than starting them directly, if one is available. */
+  /**
+   * Returns a function that runs programs through shells that are kept running, which is faster; `undefined` if there are no such shells.
+   */
   readonly command?: () => Command | undefined
   /** Fields of the report that other parts of the data plane provide. */
   readonly parts: () => Pick<

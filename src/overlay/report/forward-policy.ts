@@ -69,8 +69,9 @@ export async function forwardProblems(command: Command, host: Host): Promise<rea
 }
 
 /**
- * Describes the traffic that the chain certainly drops. If the chain accepts some of that traffic, this is taken as intended. Exception:
- * rules that never name the data plane and block even the node's neighbours both ways are meant for others, such as a VPN.
+ * Describes which of the data plane's traffic the chain certainly drops. Normally a direction counts as dropped only if it is dropped for
+ * every remote address; accepting only some addresses is taken as intended. The exception is a table that never names the data plane and
+ * blocks even the node's own network in both directions. Its accept rules are meant for something else, such as a VPN.
  */
 function forwardLosses(
   table: readonly NftEntry[],
@@ -97,7 +98,10 @@ function forwardLosses(
   return ofNeighbours.length === 2 && !namesDataPlane ? ofNeighbours : losses(undefined)
 }
 
-/** Whether this is a forward chain of the administrator. swarmd-net itself adds its rules to those of iptables and firewalld. */
+/**
+ * Whether this is a forward chain that the administrator maintains. Chains of iptables and firewalld do not count, since swarmd-net adds
+ * its accept rules to those itself.
+ */
 function isOwners({ family, table, name, hook }: Chain): boolean {
   const isOfIptables = family === 'ip' && name === 'FORWARD' && ['filter', 'mangle', 'security'].includes(table)
   const isKnown = isOfIptables || table === 'firewalld' || /^swarmctl\d*$/.test(table)
@@ -121,7 +125,10 @@ function outcomeIn(table: readonly NftEntry[], chain: string, packet: Packet): O
   return 'returns'
 }
 
-/** A named map of verdicts, a queue or an extension of iptables may accept anything. */
+/**
+ * Returns what a rule's verdict does to a packet. A named verdict map, a queue or an iptables extension may accept any packet, so these
+ * count as `passes`.
+ */
 function outcomeOf(verdict: Statement): Outcome | undefined {
   if (['accept', 'vmap', 'queue', 'xt'].some((name) => name in verdict)) return 'passes'
   if ('drop' in verdict || 'reject' in verdict) return 'dropped'
@@ -135,7 +142,7 @@ function withoutMap(statements: readonly Statement[]): readonly (readonly Statem
   return data.set.map(([right, verdict]) => [...statements.slice(0, -1), { match: { op: '==', left, right } }, verdict])
 }
 
-/** `undefined`: the result depends on something that is unknown about the packet. */
+/** Whether the packet matches the statement; `undefined` if that depends on something that is unknown about the packet. */
 function matchOf(statement: Statement, packet: Packet): boolean | undefined {
   if (!statement.match) return 'limit' in statement || 'quota' in statement ? undefined : true
   const { op, left, right } = statement.match
@@ -150,7 +157,7 @@ function matchOf(statement: Statement, packet: Packet): boolean | undefined {
   return op === '==' || op === 'in' ? isAmong : undefined
 }
 
-/** `undefined`: the value is a named set, or of an unknown form. */
+/** Whether a value in a rule matches the packet's `actual` value; `undefined` if the rule's value is a named set or has an unknown form. */
 function covers(value: unknown, actual: string): boolean | undefined {
   if (typeof value === 'string') {
     if (value.startsWith('@')) return undefined
@@ -181,7 +188,9 @@ async function outerLinks(command: Command, address: string): Promise<readonly s
   return [own, ...(routes ?? []).map(({ dev }) => dev)].filter((link) => link !== undefined)
 }
 
-/** `undefined` if the output is not JSON: older versions of `nft` print broken JSON for some rules. */
+/**
+ * Runs a command and parses its output. Returns `undefined` if that is not JSON: older versions of `nft` print broken JSON for some rules.
+ */
 async function jsonOf<T>(command: Command, argv: readonly string[]): Promise<T | undefined> {
   try {
     return JSON.parse((await command(argv)).stdout) as T

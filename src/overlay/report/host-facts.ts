@@ -34,13 +34,16 @@ interface Link {
   readonly addr_info?: readonly { readonly local?: string }[]
 }
 
-/** Tailscale has routes for its present peers only, but a new peer can get any address of this subnet. */
+/**
+ * Tailscale's subnet. All of it counts as routed on a host with Tailscale: the host has routes only to its present Tailscale peers, but a
+ * new peer can get any address in the subnet.
+ */
 const TAILNET = '100.64.0.0/10'
 
 const IPV6_ADDRESSES = '/proc/net/if_inet6'
 const GLOBAL_SCOPE = '00'
 
-/** `undefined`: the kernel has IPv6, but the machine has no global IPv6 address. */
+/** Returns `address` if the machine has a global IPv6 address, `disabled` if its kernel has no IPv6, and otherwise `undefined`. */
 export function hostIpv6(): Ipv6Support | undefined {
   try {
     const lines = readFileSync(IPV6_ADDRESSES, 'utf8').trim().split('\n')

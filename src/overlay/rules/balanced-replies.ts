@@ -27,13 +27,13 @@ const PASSING_MARK = 0x40000
  * timeout.
  */
 const LASTING = '5d'
-/** In conntrack, only established connections have a longer timeout than this. The rules recognise them by it. */
+/** The rules treat a connection as established if its remaining conntrack timeout is longer than this. Other connections have less. */
 const LASTS_LONGER_THAN = '10m'
-/** Like LASTS_LONGER_THAN, but for TCP: conntrack lowers the timeout to 5 minutes while data or a FIN is unacknowledged. */
+/** The same threshold for TCP. It is lower because conntrack cuts the timeout to 5 minutes while data or a FIN is unacknowledged. */
 const TCP_LASTS_LONGER_THAN = '4m'
 /**
- * How long other connections stay in the set of noted connections after the client's last packet. This must exceed the 2 minutes for which
- * conntrack keeps a closed connection, but not by much: a full set refuses new connections.
+ * How long UDP flows and opening or closed TCP connections stay in the set of noted connections after the client's last packet. This must
+ * exceed the 2 minutes for which conntrack keeps a closed connection, but not by much: a full set refuses new connections.
  */
 const PASSING = '3m'
 /**

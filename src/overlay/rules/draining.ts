@@ -46,7 +46,10 @@ export function connectionListing(address: string): readonly string[] {
 /** States of TCP and SCTP connections that are closed or were never established. */
 const OVER = /\b(SYN_SENT|TIME_WAIT|CLOSE|LAST_ACK|NONE|SHUTDOWN_ACK_SENT|COOKIE_WAIT)\b/
 
-/** Whether the listing contains an open connection from a client. @param listing output of `conntrack`, called with the arguments of `connectionListing` */
+/**
+ * Whether the listing contains an open connection from a client.
+ * @param listing output of `conntrack`, called with the arguments of `connectionListing`
+ */
 export function hasConnections(listing: string): boolean {
   return listing
     .split('\n')

@@ -6,7 +6,10 @@ import { isMemberElement } from './members.ts'
 
 export type FragmentId = string
 
-/** Both lists are in the order of `FragmentMap.values`, because the later of two fragments wins. */
+/**
+ * The affected fragments before and after a change. Both lists keep the order of `FragmentMap.values`, because the later fragment wins if
+ * two contain the same chain or element.
+ */
 export interface Replacement {
   readonly before: readonly Fragment[]
   readonly after: readonly Fragment[]
@@ -14,7 +17,7 @@ export interface Replacement {
 
 export class FragmentMap {
   readonly #byId = new Map<FragmentId, Fragment>()
-  /** The fragments that contain a chain or element, by its key. */
+  /** For the key of each chain or set element: the ids of the fragments that contain it. */
   readonly #owners = new Map<string, readonly FragmentId[]>()
 
   get(id: FragmentId): Fragment {
@@ -59,7 +62,10 @@ export class FragmentMap {
   }
 }
 
-/** Leaves out the elements of the member maps (members.ts): there are many, and their unique numbers are never shared. */
+/**
+ * Returns the keys of a fragment's chains and set elements, to find fragments that share one. Elements of the member maps (members.ts) are
+ * left out: there are many of them, and no two fragments share one.
+ */
 function keysOf({ chains, bridgeChains, elements }: Fragment): readonly string[] {
   return [
     ...chains.keys(),

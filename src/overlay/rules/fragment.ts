@@ -156,7 +156,7 @@ export function difference(config: DataPlaneConfig, before: Iterable<Fragment>, 
   return {
     host: script([...again.host, ...removals.host, ...entries.host]),
     dataPlane: script([
-      // Create dropped chains again, in case another program has deleted them: old elements below refer to them.
+      // Add the chains that will be deleted, in case another program has already deleted them: the old elements added below refer to them.
       ...dropped.flatMap(emptied),
       ...rewritten.flatMap(([chain, body]) => [
         ...emptied(chain),

@@ -2,7 +2,10 @@
 // compares only numbers of rules and elements, since nft prints rules in another form than they were written.
 // RuleKeeper finds other changes by comparing listings.
 
-/** Number of rules in each chain. @param text a table in nft's syntax */
+/**
+ * Number of rules in each chain.
+ * @param text a table in nft's syntax
+ */
 export function rulesByChain(text: string): ReadonlyMap<string, number> {
   return new Map(
     [...text.matchAll(/^\s+chain (\S+) \{\n([\s\S]*?)^\s+\}$/gm)].map(([, name = '', body = '']) => [

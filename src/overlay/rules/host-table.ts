@@ -25,9 +25,8 @@ export function hostTable(config: DataPlaneConfig): string {
   } = config
   const { entryAddress } = config
   const published = `meta l4proto . th dport @ports fib daddr type local`
-  // These match ports that are published on certain addresses only. The prerouting chain leaves out 127.0.0.0/8:
-  // packets from other machines to these addresses are invalid, and the kernel drops them only if their destination is
-  // unchanged.
+  // The next two expressions match ports that are published on certain addresses only. For these, the prerouting chain leaves out
+  // 127.0.0.0/8: from other machines such packets are invalid, and the kernel drops them only if their destination is unchanged.
   const publishedAt4 = 'ip daddr . meta l4proto . th dport @ports_at4'
   const publishedAt6 = 'ip6 daddr . meta l4proto . th dport @ports_at6'
   return `table inet ${name}

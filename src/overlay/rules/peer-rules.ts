@@ -31,7 +31,7 @@ export interface PeersView {
   readonly controlPorts: readonly number[]
 }
 
-/** The elements that only this peer needs. They have a fragment of their own, because a manager may have thousands of peers. */
+/** Returns the set elements for one peer. Each peer has a fragment of its own, because a manager may have thousands of peers. */
 export function peerFragment(
   { config, self, gateway }: Omit<PeersView, 'peers' | 'controlPorts'>,
   peer: Peer,
@@ -44,7 +44,9 @@ export function peerFragment(
   return elementFragment([...accepted, ...(block ? entryElements(block, peer.number) : [])])
 }
 
-/** The ports of all peers, and this node's own addresses. */
+/**
+ * Returns the set elements that belong to no single peer: the tunnel ports and control ports of all peers, and this node's own addresses.
+ */
 export function peersFragment(view: PeersView): Fragment {
   const { config, self, gateway } = view
   const elements: SetElement[] = []
@@ -62,7 +64,8 @@ export function peersFragment(view: PeersView): Fragment {
   for (const port of sealed) elements.push({ table: 'host', set: 'tunnels_sealed', key: String(port), value: '' })
   for (const port of [...tunnels, ...sealed]) {
     elements.push({ table: 'host', set: 'control', key: `udp . ${port}`, value: '' })
-    // Another node may learn of this one first. It then accepts tunnel packets from this host's address, which containers also use.
+    // In a large cluster, this node does not know all nodes, but an unknown node may already accept tunnel packets from this host's
+    // address. Containers send from that address too, so they may not reach the tunnel ports at any destination.
     if (isSparse) elements.push({ table: 'host', set: 'control_anywhere', key: String(port), value: '' })
   }
   for (const port of control) {

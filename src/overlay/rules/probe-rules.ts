@@ -3,21 +3,27 @@
 
 import { GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED } from '../records/data-plane-config.ts'
 
-/** UDP ports in the data plane's namespace. All datagrams come from the port for notices, and probes return to it. */
+/** UDP ports of probes and notices in the data plane's namespace. Both are sent from the port `notice`, and echoed probes return to it. */
 export const PATH_PORTS = { 'encrypted-probe': 6, probe: 7, notice: 8 } as const
 
 /** Name of the map from a peer's address on the gateway network to the mark that routes a packet to it over WireGuard. */
 export const PROBE_MARKS = 'probe_marks'
 
-/** Source address of echoed probes, since the kernel forwards no packet that has a local source. It lies in the name server's /30. */
+/**
+ * Source address of echoed probes. The node's own address would not work, since the kernel forwards no packet that has a local source
+ * address. This one lies in the same /30 as the name server's address, which no link uses.
+ */
 const ECHO_ADDRESS = '169.254.77.54'
 
 const { 'encrypted-probe': ENCRYPTED, probe: PLAIN, notice: OWN } = PATH_PORTS
 const TUNNELS = `{ "${GATEWAY_TUNNEL}", "${GATEWAY_TUNNEL_ENCRYPTED}" }`
 
-/** Must come first in the chain `raw`: once a packet has a conntrack zone, it can no longer be excluded from tracking. */
+/**
+ * The rule that diverts incoming probes and notices. It must come first in the chain `raw`: once a packet has a conntrack zone, it can no
+ * longer be excluded from tracking.
+ */
 export const RECEIVE_PROBES = `udp sport ${OWN} iifname ${TUNNELS} ip daddr @gateways4 jump probes`
-/** For the chains `forward` and `input`. */
+/** The rule that accepts probes and notices, for the chains `forward` and `input`. */
 export const ACCEPT_PROBES = `ct state untracked udp dport ${OWN} iifname ${TUNNELS} accept`
 
 export const PROBE_CHAINS = `map ${PROBE_MARKS} { type ipv4_addr : mark; }

@@ -99,7 +99,8 @@ export class RuleSet {
     }
     const fragments = this.#fragments.values()
     const added = yield* additions(config, fragments)
-    // Connections to a container's gateway are translated too, to the host's addresses. They must not be deleted.
+    // Connections to a container's gateway are also translated, to the host's addresses. Listing these addresses keeps such connections
+    // from being deleted as stale.
     const host = [config.hostLinkAddress, config.hostLinkAddressV6]
     return {
       host: `${hostTable(config)}${added.host}`,
@@ -202,7 +203,10 @@ export class RuleSet {
     for (const local of locals) this.#locals.set(local.endpointId, local)
   }
 
-  /** Connections to end points whose records were removed or whose nodes are down. @param before the end points before the change */
+  /**
+   * Connections to end points whose records were removed or whose nodes are down.
+   * @param before the end points before the change
+   */
   #goneAddresses({ networks }: DesiredState, before: readonly OverlayEndpoint[]): readonly FlowFlush[] {
     const gone = before.filter((endpoint) => {
       const now = this.#endpoints.get(endpointKey(endpoint))
@@ -270,7 +274,7 @@ export class RuleSet {
     return before === this.#gateway ? [] : ['peers', ...[...peers.keys()].map(peerId)]
   }
 
-  /** Returns the ids of all services if the set of nodes without IPv6 has changed. */
+  /** Returns the fragment ids of all services if the set of nodes without IPv6 has changed. */
   #followIpv4Only({ peers }: DesiredState): readonly FragmentId[] {
     const before = this.#ipv4Only
     this.#ipv4Only = new Set([...peers.values()].flatMap(({ ipv6, number }) => (ipv6 === 'disabled' ? [number] : [])))

@@ -36,7 +36,9 @@ export interface ServiceView {
   readonly ipv4Only: ReadonlySet<number>
   readonly served: ServedPorts
   readonly numbers: MemberNumbers
-  /** The service's previous fragment. A chain whose end points are unchanged keeps their numbers from it. */
+  /**
+   * The service's previous fragment. A chain whose end points have not changed reuses their numbers (see members.ts) from this fragment.
+   */
   readonly before: Fragment
 }
 
@@ -81,7 +83,10 @@ export function serviceFragment(view: ServiceView): Fragment {
   return { ...EMPTY_FRAGMENT, chains, elements, members }
 }
 
-/** A rule has one target port. During an update of the port, the larger group of tasks gets the connections; the new port wins a tie. */
+/**
+ * Chooses the end points and the target port for a published port, since a rule can have only one target port. While an update changes the
+ * target port, tasks with both ports exist. The larger group then gets the connections; in a tie, the group with the new port does.
+ */
 function withOneTarget(
   endpoints: readonly OverlayEndpoint[],
   port: PublishedPort,

@@ -35,7 +35,10 @@ export interface FlowCall {
 export type FlowListings = Readonly<Record<FlowNamespace, string>>
 
 const FAMILIES = ['ipv4', 'ipv6'] as const
-/** Each call reads the whole connection table. So flows to more ports than this are deleted by their addresses instead. */
+/**
+ * Limit on the number of `conntrack` calls that delete flows by port, since each call reads the whole connection table. If more calls would
+ * be needed, the flows are deleted by their addresses, provided that this takes fewer calls.
+ */
 const PORT_CALLS_MAX = 16
 
 /** The calls that list the connections. */

@@ -60,7 +60,7 @@ export async function observeLinks(
 
 /**
  * Returns lines for `ip -batch` that remove this node's blackhole routes, except the one for `subnet`.
- * @param isNeeded whether that one is added if it is missing
+ * @param isNeeded whether to add the blackhole route for `subnet` if it is missing
  */
 export function blackholeCommands(
   config: Pick<DataPlaneConfig, 'instance'>,
@@ -82,7 +82,7 @@ export function linkCommands(tunnels: Tunnels, observed: ObservedLinks): readonl
   for (const { name, mtu } of tunnels.devices) {
     const link = observed.devices.get(name)
     if (link?.mtu !== mtu || !link.up) commands.push(`link set ${name} mtu ${mtu} up`)
-    // in this order, since a device loses its routes with its last address
+    // Add the new address before deleting the old ones: a device loses its routes when its last address is deleted.
     if (!link?.addresses.includes(address)) commands.push(`address replace ${address} dev ${name}`)
     for (const other of link?.addresses ?? [])
       if (other !== address) commands.push(`address delete ${other} dev ${name}`)

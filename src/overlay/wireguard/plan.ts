@@ -51,7 +51,7 @@ export interface TunnelsInput {
   readonly subnet: string
   readonly self: { readonly nodeId: string; readonly number: number }
   readonly peers: Iterable<Peer>
-  /** Newest first, at most two. */
+  /** This node's keys, newest first; at most two. */
   readonly keys: readonly OwnKey[]
   /** Seconds since the last handshake, by the peer's public key; absent: no handshake yet. */
   readonly handshakeAges: ReadonlyMap<string, number>
@@ -65,7 +65,9 @@ const SESSION_SECONDS = 180
  */
 const ROTATION_KEEPALIVE_SECONDS = 5
 const DEFAULT_MTU = 1500
-/** The minimum of IPv4. IPv6 would need 1,280, but the tunnels only carry VXLANs over IPv4. */
+/**
+ * The smallest MTU of a WireGuard device, which is the minimum for IPv4. IPv6 would need 1,280, but the devices carry only IPv4 packets.
+ */
 const MTU_MIN = 576
 
 export function planTunnels({ config, subnet, self, peers, keys, handshakeAges }: TunnelsInput): Tunnels {

@@ -5,7 +5,7 @@ import type { Peer } from '../../api/data-plane.ts'
 import { parseAnnouncements } from './announcement.ts'
 
 export interface RotationInput {
-  /** Newest first, at most two. */
+  /** Generations of this node's keys, newest first; at most two. */
   readonly generations: readonly number[]
   readonly peers: Iterable<Pick<Peer, 'encryptionKeys'>>
   /**

@@ -25,9 +25,12 @@ const QUIET_EVENTS = `/events?filters=${encodeURIComponent('{"type":["daemon"]}'
 export class LocalMachine implements WatchedMachine {
   readonly hasLiveRestore: boolean
   readonly #options: LocalMachineOptions
-  /** Empty if the containers' processes are on another machine or in another pid namespace, where their exit cannot be seen. */
+  /** The containers to watch. Empty if their processes are on another machine or in another pid namespace, where no exit can be seen. */
   readonly #visible: readonly WatchedContainer[]
-  /** An event stream, which closes when the engine stops. Nothing else shows a stop if systemd keeps the engine's socket open. */
+  /**
+   * A request for the engine's event stream, which closes when the engine stops. If systemd keeps the engine's socket open, this is the
+   * only sign that the engine has stopped.
+   */
   #events: ClientRequest | undefined
   #hasEnded = false
 
@@ -92,14 +95,15 @@ export class LocalMachine implements WatchedMachine {
     request.on('error', () => {})
     request.on('close', () => {
       this.#events = undefined
-      // Only a local socket counts: a proxy in front of a remote engine may close an idle stream.
+      // A closed stream proves that the engine stopped only on a local socket: a proxy in front of a remote engine may close an idle
+      // stream.
       this.#hasEnded = isOpen && 'socketPath' in this.#options.engine
     })
     return request
   }
 }
 
-/** Checks the cgroup, since the process id may have been reused by another program. */
+/** Whether the container's process still runs. Its cgroup is checked, since another program may have got the same process id. */
 function runs({ pid, containerId }: WatchedContainer): boolean {
   try {
     return readFileSync(`/proc/${pid}/cgroup`, 'utf8').includes(containerId)

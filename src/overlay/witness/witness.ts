@@ -7,7 +7,7 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { WitnessLink } from './witness-link.ts'
 
 export interface Observation {
-  /** Checked after the containers. Also `gone` if the engine was down at any time since the last observation. */
+  /** The engine's state, checked after the containers. It is also `gone` if the engine was down at any time since the last observation. */
   readonly engine: 'answers' | 'silent' | 'gone'
   /** tasks whose container has ended */
   readonly ended: readonly string[]
@@ -33,11 +33,17 @@ export interface WitnessOptions {
 const LOOK_MS = 100
 /** Poll interval after the leader has stopped waiting for this node. Polling then only updates the list of ended tasks. */
 const LATE_LOOK_MS = 1_000
-/** The leader's timeout for the witness, as a share of the heartbeat period. Silence more likely means power-off than a partition. */
+/**
+ * How long the witness may be silent before the leader considers the machine gone, as a fraction of the heartbeat period. The time is short
+ * because, while swarmd is stopped, silence is more likely caused by a power-off than by a network partition.
+ */
 const SILENCE_SHARE = 0.6
-/** Shorter timeout while the engine is down. Containers with live-restore still run, but silence then probably means power-off. */
+/**
+ * The witness may be silent for at most this time while the engine is down too. Containers with live-restore still run then, but silence
+ * probably means that the machine was powered off.
+ */
 const SILENCE_WITHOUT_ENGINE_MS = 2_000
-/** How long this process delays its exit until the leader has acknowledged a shutdown of the machine. */
+/** When the machine shuts down, this process waits at most this long for the leader to acknowledge that report before it exits. */
 const LAST_WORD_MS = 2_000
 
 export class Witness {
@@ -88,7 +94,7 @@ export class Witness {
     const { machine, clock } = this.#options
     if (this.#over.signal.aborted) return
     if (!this.#isShutDown) {
-      // The engine may have been told to stop at the same time, so wait for that to show.
+      // The engine may have been told to stop at the same time as swarmd-net. Wait two polls, so that `#observation` can show it.
       await sleep(clock, 2 * LOOK_MS)
       if (this.#observation.engine === 'gone' || (await machine.isShuttingDown())) this.#shutDown()
     }
