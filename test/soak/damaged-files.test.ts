@@ -19,6 +19,8 @@ const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const [n1, n2] = cluster.lab.hosts as [LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 t.setTimeout(HOURS_MS)
+// on a busy machine, swarmd may start so slowly that its node would be down
+await lab.swarmctl('swarm update --dispatcher-heartbeat 60s')
 
 /** LevelDB numbers its files anew at each start, and kept logs have the ids of tasks. */
 const kindOf = (name: string): string => name.replace(/[0-9a-z]{25}|\d{6}/, '*')

@@ -92,6 +92,7 @@ export class DamagedNode {
 
   async remove(): Promise<void> {
     await this.#cluster.reset('hurt-', this.#lab.manager)
-    await this.#host.docker(['volume', 'rm', 'hurt-data'])
+    // After a removal at the engine, the next service of that name would wait for its lost data.
+    await this.#lab.swarmctl(`volume rm --force ${this.#host.name}/hurt-data`)
   }
 }
