@@ -54,6 +54,18 @@ t.test('a change with an old version is refused and changes nothing', async (t) 
   t.equal(store.stateHash(), hash)
 })
 
+t.test('a removal or a check with an old version refuses its transaction', async (t) => {
+  const store = new Store()
+  create(store, aNode('a'))
+  const seen = store.get('node', 'a')!
+  applyOne(store, [{ kind: 'update', object: seen, expectedVersion: seen.meta.version }])
+  for (const kind of ['check', 'remove'] as const) {
+    const at = (expectedVersion: number): Transaction => [{ kind, objectKind: 'node', id: 'a', expectedVersion }]
+    t.equal(refusal(applyOne(store, at(seen.meta.version))), 'OUT_OF_SEQUENCE', kind)
+    t.equal(refusal(applyOne(store, at(seen.meta.version + 1))), 'applied', kind)
+  }
+})
+
 t.test('a transaction is applied completely or not at all', async (t) => {
   const store = new Store()
   create(store, aService('web'))
@@ -131,6 +143,20 @@ t.test('two simultaneous assignments cannot exceed a node’s resources or share
   t.equal(refusal(applyOne(store, [assign('c')])), 'applied')
 })
 
+t.test('a task can be told to stop although its node has less memory than the task has reserved', async (t) => {
+  const store = new Store()
+  const spec = { Resources: { Reservations: { MemoryBytes: 60 } } }
+  create(
+    store,
+    aNode('n', { description: { Resources: { NanoCPUs: 1e9, MemoryBytes: 100 } } }),
+    aTask('a', 's', { nodeId: 'n', spec, status: statusOf('running') }),
+  )
+  const shrunk = aNode('n', { description: { Resources: { NanoCPUs: 1e9, MemoryBytes: 50 } } })
+  applyOne(store, [{ kind: 'update', object: shrunk, expectedVersion: 1 }])
+  const object: Task = { ...store.get('task', 'a')!, desiredState: 'shutdown' }
+  t.equal(refusal(applyOne(store, [{ kind: 'update', object, expectedVersion: 1 }])), 'applied')
+})
+
 t.test('an observed state only rises, and changes of other fields do not affect it', async (t) => {
   const store = new Store()
   create(store, aTask('a', 's', { nodeId: 'n' }))
@@ -146,6 +172,17 @@ t.test('an observed state only rises, and changes of other fields do not affect 
   t.equal(refusal(applyOne(store, [desired])), 'applied', 'a status in between does not make the managers’ half stale')
   t.match(store.get('task', 'a'), { status: { state: 'running' }, desiredState: 'shutdown' })
   t.equal(refusal(applyOne(store, [{ kind: 'task-status', taskId: 'gone', status: statusOf('running') }])), 'applied')
+})
+
+t.test('of two statuses with the same state, the later one stays, in whichever order they arrive', async (t) => {
+  const store = new Store()
+  create(store, aTask('a', 's', { nodeId: 'n' }))
+  const after = (second: number): string | undefined => {
+    const status = statusOf('running', { timestamp: `2026-01-01T00:00:0${second}.000000000Z`, message: `at ${second}` })
+    applyOne(store, [{ kind: 'task-status', taskId: 'a', status }])
+    return store.get('task', 'a')?.status.message
+  }
+  t.same([after(2), after(1), after(3)], ['at 2', 'at 2', 'at 3'])
 })
 
 t.test('every list shows a new status, and a slot lists only its own tasks', async (t) => {
@@ -281,6 +318,24 @@ t.test('subscribers get the changes of a restored snapshot', async (t) => {
   target.subscribe((events) => heard.push(...events.map((event) => `${event.kind} ${event.id}`)))
   target.restore(store.index, [...store.list('node')])
   t.same(heard.sort(), ['create a', 'create b', 'remove c'])
+})
+
+t.test('subscribers learn from a snapshot that only the status of a task has changed', async (t) => {
+  const [leader, follower] = [new Store(), new Store()]
+  for (const store of [leader, follower]) create(store, aTask('a', 's'), aTask('b', 's'))
+  applyOne(leader, [{ kind: 'task-status', taskId: 'a', status: statusOf('failed') }])
+  const heard: string[] = []
+  follower.subscribe((events) => heard.push(...events.map((event) => `${event.kind} ${event.id}`)))
+  follower.restore(leader.index, leader.list('task'))
+  t.same(heard, ['update a'])
+})
+
+t.test('a snapshot of an unknown format is refused, and the state stays', async (t) => {
+  const store = new Store()
+  create(store, aNode('a'))
+  const snapshot = Readable.from([encode([NEWEST_FORMAT + 1, 9])])
+  await t.rejects(new StoreMachine({ store, log: silentLog }).restore(snapshot), { code: 'SNAPSHOT_UNKNOWN' })
+  t.same([store.index, store.count('node')], [1, 1])
 })
 
 t.test('a large snapshot is loaded in slices, and readers see the old state until it is complete', async (t) => {
@@ -447,6 +502,48 @@ t.test('waiting writes share an entry, and each gets its own result', async (t) 
   const large = Buffer.alloc(1000 * 1024).toString('base64')
   await proposer.propose([{ kind: 'create', object: aConfig('big', { spec: { Name: 'big', Data: large } }) }])
   t.ok(entries.at(-1)!.byteLength <= 1024 * 1024, 'a config of 1000 KiB fits into one entry')
+})
+
+/** A proposer whose entries are committed in the next turn of the event loop. */
+function proposing() {
+  const store = new Store()
+  const machine = new StoreMachine({ store, log: silentLog })
+  const entries: Uint8Array[] = []
+  const proposer = new StoreProposer({
+    propose: async (data) => {
+      entries.push(data)
+      await new Promise(setImmediate)
+      return machine.apply({ index: store.index + 1, data })
+    },
+    cluster: () => store.cluster(),
+    takeCheckpoint: () => undefined,
+    clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
+  })
+  return { store, entries, proposer }
+}
+
+t.test('at most 10,000 writes wait and 8 entries are under way; a refused write can be repeated', async (t) => {
+  const { store, proposer } = proposing()
+  create(store, aNode('a'))
+  const check: Transaction = [{ kind: 'check', objectKind: 'node', id: 'a', expectedVersion: 1 }]
+  const waiting = Array.from({ length: 10_000 }, () => proposer.propose(check))
+  const oneMore: Transaction = [{ kind: 'create', object: aNode('b') }]
+  await t.rejects(proposer.propose(oneMore), { code: 'PROPOSAL_QUEUE_FULL', retryable: true })
+  t.equal(proposer.metrics().inFlightNow, 8)
+  await Promise.all(waiting)
+  t.equal(store.count('node'), 1)
+  await t.resolves(proposer.propose(oneMore))
+})
+
+t.test('writes that are too large for one entry together get an entry each', async (t) => {
+  const { entries, proposer } = proposing()
+  const Data = Buffer.alloc(600 * 1024).toString('base64')
+  const configs = ['a', 'b'].map((Name) => aConfig(Name, { spec: { Name, Data } }))
+  await Promise.all(configs.map((object) => proposer.propose([{ kind: 'create', object }])))
+  t.same(
+    entries.map(({ byteLength }) => byteLength <= 1024 * 1024),
+    [true, true],
+  )
 })
 
 t.test('entries and snapshots keep format 1 until they contain a kind that older managers do not know', async (t) => {
