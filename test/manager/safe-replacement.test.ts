@@ -289,6 +289,33 @@ t.test('a drain whose successors fail keeps the other replicas until its deadlin
   }
 })
 
+t.test('the progress deadline replaces the deadline of a drain, and a start period lengthens it', async (t) => {
+  const Healthcheck = { Test: ['CMD', 'true'], StartPeriod: nanos(20_000) }
+  for (const [over, deadlineMs] of [
+    [{ Labels: { [SERVICE.progressDeadline.label]: '30s' } }, 30_000],
+    [{ TaskTemplate: { ContainerSpec: { Image: OLD, Healthcheck } } }, 320_000],
+  ] as const) {
+    const cluster = await onOneNode(spec(1, {}, over))
+    cluster.stallOn('n2')
+    await cluster.setAvailability('n1', 'drain')
+    await cluster.clock.advance(deadlineMs - 5_000)
+    t.equal(onN1(cluster).length, 1, `before ${deadlineMs} ms`)
+    await cluster.clock.advance(10_000)
+    t.equal(onN1(cluster).length, 0, `after ${deadlineMs} ms`)
+    await cluster.stop()
+  }
+})
+
+t.test('the deadline of a drain begins again with each replica that has moved', async (t) => {
+  const Labels = { [SERVICE.progressDeadline.label]: '15s' }
+  const cluster = await onOneNode(spec(4, {}, { Labels, TaskTemplate: withImage({}, 'start=10000') }))
+  const fewest = fewestServing(cluster)
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.until(() => onN1(cluster).length === 0 && serving(cluster).length === 4, 'all have moved')
+  t.equal(fewest(), 3)
+  await cluster.stop()
+})
+
 t.test('a drain without another node stops the tasks at once, as in Docker', async (t) => {
   const cluster = await started(spec(3), 1)
   await cluster.setAvailability('n1', 'drain')
@@ -435,6 +462,21 @@ t.test('a drain does not wait for the end of a task whose engine cannot stop it,
     t.match(listed(cluster), [/^warning node-fault: node n1 has a Docker Engine that does not answer/])
     await cluster.stop()
   }
+})
+
+t.test('the successor of a writer whose engine cannot stop it waits beyond the time limit for a stop', async (t) => {
+  const Mounts = [{ Type: 'bind', Source: '/srv', Target: '/data' }] as const
+  const cluster = await onOneNode(spec(1, {}, { TaskTemplate: { ContainerSpec: { Image: OLD, Mounts } } }))
+  const [writer] = serving(cluster)
+  const outage = { EngineOutage: 'containers-stay', EngineProblem: 'refused' } as const
+  await cluster.changeNode('n1', ({ description }) => ({ description: { ...description, ...outage } }))
+  cluster.stallOn('n1')
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.clock.advance(600_000)
+  t.equal(cluster.running('web').length, 0)
+  await report(cluster, writer!, { state: 'shutdown' })
+  await cluster.untilRunning('web', 1)
+  await cluster.stop()
 })
 
 t.test('an update does not move a task to a node whose tunnels are broken', async (t) => {

@@ -713,6 +713,33 @@ t.test('a new task that does not run by the progress deadline fails the update, 
   await on.stop()
 })
 
+t.test('with continue, each slot gets until the progress deadline, and then the update pauses', async (t) => {
+  for (const Order of ['stop-first', 'start-first'] as const) {
+    const cluster = await started(2, { Order, FailureAction: 'continue' }, { Labels: DEADLINE })
+    const seen = watch(cluster, 'web')
+    for (const id of ['n1', 'n2', 'n3']) cluster.stallOn(id)
+    await cluster.setImage('web', 'ok:v=2')
+    await cluster.clock.advance(19_000)
+    t.equal(cluster.service('web').updateStatus?.State, 'updating', Order)
+    await cluster.clock.advance(4_000)
+    t.match(cluster.service('web').updateStatus, {
+      State: 'paused',
+      Message: 'update paused as the new tasks of 2 of 2 slots keep failing, and the old ones run on',
+    })
+    t.equal(seen.leastRunning, 2)
+    await cluster.stop()
+  }
+})
+
+t.test('a new task that would run after its update has paused does not replace the old one', async (t) => {
+  const cluster = await started(1, { Order: 'start-first' }, { Labels: DEADLINE })
+  await cluster.setImage('web', 'ok:v=2:start=15000')
+  await cluster.untilUpdate('web', 'paused')
+  await cluster.clock.advance(10_000)
+  t.same(cluster.running('web').map(imageOf), ['ok:v=1'])
+  await cluster.stop()
+})
+
 t.test('a monitor period that ends before a health check can fail causes a warning', (t) => {
   const Healthcheck = { Test: ['CMD', 'true'], Interval: nanos(2_000), Retries: 3, StartPeriod: nanos(4_000) }
   const warned = (config: UpdateConfig | undefined, check: object | undefined = Healthcheck) => {
