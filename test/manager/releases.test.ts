@@ -3,9 +3,10 @@
 import t from 'tap'
 import type { Release } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { deployRelease, removeHistory } from '../../src/manager/control/stacks/store-release.ts'
-import { aNetwork, aSecret } from '../support/objects.ts'
+import { aConfig, aNetwork, aSecret } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { after, CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
@@ -286,6 +287,48 @@ t.test('the history goes with the stack, and a release that ran creates nothing 
   await shop.submit(migrated('exit-3000', 'ok'))
   await shop.request((context) => removeHistory(context, 'shop'))
   t.equal(shop.history.length, 0)
+})
+
+t.test('a first release that has not created a service yet is not taken for a removed stack', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.cluster.stop()
+  const { release } = await shop.submit(pair('ok:a', 'ok:a'))
+  t.match(await shop.submit([shopService('web', 'ok:b')]), { outcome: 'busy', release: { id: release.id } })
+  shop.cluster.elect()
+  t.equal((await shop.endOf(release)).state, 'live')
+})
+
+t.test('a client has a minute to read the end of a release that leaves no service', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('db', 'ok')])
+  await shop.cluster.write([{ kind: 'remove', objectKind: 'service', id: shop.service('db').id }])
+  await shop.pass(50_000)
+  t.same(shop.summary, ['1 deploy live'])
+  await shop.pass(20_000)
+  t.same(shop.summary, [])
+})
+
+t.test('the clean-up spares what a rollback of the stack or of one service needs', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const CleanUp = ['of-previous-spec', 'of-release', 'unused']
+  const configs = CleanUp.map((Name) => aConfig(Name, { spec: { Name, Labels: { [STACK_LABEL]: 'shop' }, Data: '' } }))
+  await shop.cluster.write(configs.map((object) => ({ kind: 'create', object })))
+  const File = { Name: 'file', UID: '0', GID: '0', Mode: 0o444 }
+  const web = (...names: readonly string[]): ServiceSpec => {
+    const Configs = names.map((name) => ({ File, ConfigID: name, ConfigName: name }))
+    return shopService('web', 'ok', { TaskTemplate: { ContainerSpec: { Configs } } })
+  }
+  await shop.deploy([web('of-release')])
+  // Two changes within a moment become one release, which has only the second spec.
+  await shop.update('web', () => web('of-previous-spec'))
+  await shop.update('web', () => web())
+  await shop.untilRelease(2)
+  await shop.deploy([web(), shopService('worker', 'ok')], { CleanUp })
+  await shop.pass(1_000)
+  t.same(
+    shop.cluster.store.list('config').map(({ id }) => id),
+    ['of-previous-spec', 'of-release'],
+  )
 })
 
 t.test('a refused release changes nothing, and names the service', async (t) => {
