@@ -12,6 +12,7 @@ import { removed, updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { failedCopy } from '../../src/manager/volumes/next-step.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
+import { takeoverOf } from '../../src/manager/volumes/recovery.ts'
 import { slotData } from '../../src/manager/volumes/slot-data.ts'
 import { targetObstacle } from '../../src/manager/volumes/targets.ts'
 import { groupOf, namesOf } from '../../src/manager/volumes/volume-users.ts'
@@ -216,6 +217,51 @@ t.test("the wait for a lost node begins again when the copy's node returns", asy
   t.match(step(c), { transaction: [{ object: { move: { cause: 'failover' } } }] })
 })
 
+t.test('the wait for a lost node begins again with a new leader', async (t) => {
+  const c = await withCopy(spec([COPIED]))
+  await c.takeDown('n1')
+  await c.clock.advance(400_000)
+  const nowMs = c.clock.wallMs()
+  t.match(takeoverOf(c.store, [record(c)], { nowMs, leadsSinceMs: nowMs }), { kind: 'due', atMs: nowMs + 300_000 })
+})
+
+/** n1 is lost, and its volume is being replaced by the copy on n2. */
+async function failingOver(): Promise<SmallCluster> {
+  const c = await withCopy(spec([COPIED]))
+  await c.takeDown('n1')
+  await c.clock.advance(300_000)
+  await keep(c)
+  return c
+}
+
+t.test('a failover ends when the lost node returns, and what it may have installed is set aside', async (t) => {
+  const c = await failingOver()
+  const stamp = record(c).move!.id
+  await c.bringBack('n1')
+  await keep(c)
+  t.match(record(c), {
+    move: undefined,
+    problem: { message: /the node with the volume has returned$/ },
+    leftBehind: [{ nodeId: 'n2', stamp, keepAs: /^data\.unused-/ }],
+    copies: { length: 0 },
+  })
+  t.equal(await places(c), 'n1')
+})
+
+t.test('a failover waits for a target that is down if no other node has a copy', async (t) => {
+  const c = await failingOver()
+  await c.takeDown('n2')
+  t.equal(step(c).kind, 'rest')
+  await c.bringBack('n2')
+  t.match(step(c), { kind: 'move', nodeId: 'n2' })
+})
+
+t.test('data that a move is installing gets no record of its own', async (t) => {
+  const c = await failingOver()
+  await report(c, 'n2', { stamp: record(c).move!.id })
+  t.equal(c.store.count('volume'), 1)
+})
+
 t.test('a fenced task has a limit that ends before its copy takes over', async (t) => {
   const c = await withCopy(spec([labelled({ copies: '1', fence: 'true', 'volumes.wait': '1s' })]))
   t.equal(c.running('db')[0]?.stopAloneAfterMs, 10_000)
@@ -325,6 +371,47 @@ t.test("a move restarts a global service's reader on the new node", async (t) =>
   )
   await c.write(abandonMove(c.store, [record(c)], { ...record(c).move!, phase: 'copying' }, '', 0))
   t.equal((await places(c, 'all')).split(' ').length, 3)
+})
+
+t.test('a move takes the last changes only when the writer has ended', async (t) => {
+  const c = await withCopy(spec([DATA]))
+  const [writer] = c.running('db')
+  c.stallOn('n1')
+  await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'stopping' }))
+  await keep(c)
+  t.same([c.store.get('task', writer!.id)?.desiredState, step(c).kind], ['shutdown', 'rest'])
+  await c.kill(writer!)
+  t.equal(step(c).kind, 'move')
+})
+
+t.test('a drain that is called off during the first copy leaves the volume and its task alone', async (t) => {
+  const c = await withCopy(spec([DATA]))
+  await c.setAvailability('n1', 'drain')
+  await keep(c)
+  t.match(record(c).move, { cause: 'drain', phase: 'copying' })
+  await c.setAvailability('n1', 'active')
+  await keep(c)
+  t.same([record(c).move, await places(c), c.tasks('db').length], [undefined, 'n1', 1])
+})
+
+t.test('a volume does not move away from a global service that writes to it', async (t) => {
+  const c = await withCopy(spec([DATA]))
+  await c.create('all', on({ ...spec([DATA]), Mode: { Global: {} } }, 'n1'))
+  await c.untilRunning('all', 1)
+  await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'copying' }))
+  await keep(c)
+  t.match(record(c), { move: undefined, problem: { message: /the global service all writes to it$/ } })
+})
+
+t.test('data that a move has left behind is not renamed while a task writes to it', async (t) => {
+  const c = await withCopy(spec([DATA]))
+  await c.create('all', on({ ...spec([DATA]), Mode: { Global: {} } }, 'n3'))
+  await c.untilRunning('all', 1)
+  await c.write([updated(record(c), { leftBehind: [{ nodeId: 'n3', stamp: 'old', keepAs: 'data.moved' }] })])
+  t.equal(step(c).kind, 'rest')
+  await remove(c, 'all')
+  await c.clock.advance(1_000)
+  t.match(step(c), { kind: 'rename', nodeId: 'n3' })
 })
 
 t.test('a scale up from one replica warns that replicas may share the volume', async (t) => {

@@ -19,9 +19,12 @@ import { isRedundant } from '../../src/manager/control/volumes/volume-maintenanc
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
+import { withMove } from '../../src/manager/volumes/moves.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
+import { takeoverOf } from '../../src/manager/volumes/recovery.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
 import { outsideUser, removalObstacle, unlistedObstacle } from '../../src/manager/volumes/stack-data.ts'
+import { surveyNode } from '../../src/manager/volumes/survey.ts'
 import { volumeReference } from '../../src/manager/volumes/volume-texts.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
@@ -29,6 +32,7 @@ import {
   inventory,
   keep,
   places,
+  random,
   record,
   report,
   reportWithCopies,
@@ -406,4 +410,90 @@ t.test("another replica's data under the name of a volume that has moved on gets
   await c.clock.advance(10_000)
   t.match(waitText(c), /has left its node since the backup/)
   t.notMatch(waitText(c), /volume use n1\/data`/, 'the first replica is not offered the data of the second')
+})
+
+t.test('a task does not start afresh on a volume that may have come and gone since the backup', async (t) => {
+  const c = await start(spec([COPIED]))
+  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
+  await c.kill(c.running('db')[0]!)
+  for (const id of ['n1', 'n2', 'n3']) await hear(c, id, [])
+  t.match(record(c), { presence: 'missing' })
+  t.equal(await places(c), '')
+})
+
+t.test("without a restore, another replica's data under the name of a volume has replaced it", async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: OLD })
+  const { id } = record(c)
+  await report(c, 'n1', { lineage: granted(firstLineage('data', 's7'), { serviceName: 'db', slot: 2 }, '') })
+  t.match(c.store.list('volume'), { length: 1, 0: { id, nodeId: 'n1', presence: 'missing', isReplaced: true } })
+})
+
+t.test('a node that has only a copy of its own volume has given the volume to an unknown node', async (t) => {
+  const c = await restored()
+  const { id } = record(c)
+  await hear(c, 'n1', [])
+  await hear(c, 'n1', [], copies(id, second.copy))
+  t.match(c.store.get('volume', id), { nodeId: 'lost-s1', awaits: 'copies', copies: [{ nodeId: 'n1' }] })
+})
+
+t.test('after a restore, a node is asked again while a move keeps its copy from getting a record', async (t) => {
+  const c = await restored()
+  await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'copying' }))
+  const found = { ...inventory(), copies: copies('other', capture(RECOVERED).copy) }
+  const survey = () => surveyNode(c.store, 'n3', found, { index: c.store.index }, { nowMs: c.clock.wallMs(), random })
+  t.same(survey(), { changes: [], isOutdated: true, strays: [] })
+  await c.changeNode('n3', () => ({ surveyedIn: 'h' }))
+  t.equal(survey().isOutdated, false, 'a node that has reported can wait for the next survey')
+})
+
+t.test('replaced data is not set aside before its node has reported, because it may have new writes', async (t) => {
+  const c = await restored()
+  await hear(c, 'n2', [{ lineage: RECOVERED }])
+  t.same([record(c)?.slots, record(c, 'n2').leftBehind], [[], []])
+  await hear(c, 'n1', [{ lineage: write(OLD) }])
+  t.same(record(c).rivals, ['n2/data'])
+})
+
+/** Whether a copy replaces the volume of n1 in time, or why not. */
+function takeover(c: SmallCluster): string {
+  const decided = takeoverOf(c.store, [record(c)], { nowMs: c.clock.wallMs() })
+  return decided.kind === 'due' ? 'due' : decided.reason
+}
+
+/** n1 is down, and n2 has a copy of its volume. */
+async function lost(lineage: Lineage): Promise<SmallCluster> {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage })
+  await reportWithCopies(c, 'n2', [], copies(record(c).id, first.copy))
+  await c.takeDown('n1')
+  return c
+}
+
+t.test('no copy takes over before every connected node has reported since the restore', async (t) => {
+  const c = await restored()
+  await c.takeDown('n1')
+  await hear(c, 'n2', [], copies(record(c).id, first.copy))
+  t.match(takeover(c), /^node n3 has not reported since the restore/)
+  await hear(c, 'n3', [])
+  t.equal(takeover(c), 'due')
+})
+
+t.test('no copy takes over if kept data has later writes', async (t) => {
+  const c = await lost(OLD)
+  t.equal(takeover(c), 'due')
+  const lineage = { ...OLD, stamp: 'kept', writtenAt: '2026-01-01T00:00:05.000000000Z' }
+  await report(c, 'n3', { name: 'data.moved', labels: { [KEPT_LABEL]: 'data' }, lineage })
+  t.match(takeover(c), /volume use n3\/data.moved` starts on newer data/)
+})
+
+t.test('a failover ends, and does not begin again, when diverged data turns up', async (t) => {
+  const c = await lost(write(OLD))
+  await c.clock.advance(300_000)
+  await keep(c)
+  t.match(record(c).move, { cause: 'failover', toNodeId: 'n2' })
+  await report(c, 'n3', { lineage: RECOVERED })
+  await keep(c)
+  t.match(record(c), { move: undefined, problem: { message: /other data may be newer$/ } })
+  t.equal(takeover(c), 'other data may be newer')
 })

@@ -3,12 +3,14 @@
 import t from 'tap'
 import type { Cluster } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import type { Inventory } from '../../src/api/volumes/commands.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { KeyedLoop, type Subscribe } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
+import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
 import { parseInventory } from '../../src/manager/volumes/inventory.ts'
 import type { VolumeStep } from '../../src/manager/volumes/next-step.ts'
@@ -23,6 +25,7 @@ import {
   random,
   record,
   report,
+  reportWithCopies,
   spec,
   start,
   step,
@@ -90,6 +93,16 @@ t.test('no record exists while a manager is older; running tasks get theirs afte
   const cluster = c.store.cluster()!
   await c.write([{ kind: 'update', object: { ...cluster, featureLevel: 5 }, expectedVersion: cluster.meta.version }])
   t.same(unboundTasks(c.store, 'n1'), c.running('db'))
+})
+
+t.test('after a restore, a running task gets no claim before its node has reported', async (t) => {
+  const c = await start(spec([DATA]), { featureLevel: 4 })
+  const cluster = c.store.cluster()!
+  await c.write([{ kind: 'update', object: { ...cluster, featureLevel: 6 }, expectedVersion: cluster.meta.version }])
+  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
+  t.equal(unboundTasks(c.store, 'n1').length, 0)
+  await c.changeNode('n1', () => ({ surveyedIn: 'h' }))
+  t.equal(unboundTasks(c.store, 'n1').length, 1)
 })
 
 t.test('replicas with one volume name share the nodes that have it, and new slots go anywhere', async (t) => {
@@ -166,6 +179,22 @@ t.test('records follow what the node reports', async (t) => {
   await report(c, 'n3', {})
   t.equal(await places(c), 'n3', 'the same data under another node takes over')
   t.throws(() => parseInventory({ volumes: 1 }), { code: 'MALFORMED' })
+})
+
+t.test('a survey forgets no copy if the node cannot list them, and adds none during a deletion', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', {})
+  const changes = (over: Partial<Inventory>, isDropping = false): number => {
+    const [asked, context] = [
+      { index: c.store.index, isDropping },
+      { nowMs: c.clock.wallMs(), random },
+    ]
+    return surveyNode(c.store, 'n2', { ...inventory(), ...over }, asked, context).changes.length
+  }
+  const copies = [{ id: record(c).id, generations: [1] }]
+  t.same([changes({ copies }), changes({ copies }, true)], [1, 0])
+  await reportWithCopies(c, 'n2', [], copies)
+  t.same([changes({}), changes({ problem: 'the engine does not answer' })], [1, 0])
 })
 
 t.test('a volume that the node calls shared frees its slot', async (t) => {
