@@ -4,6 +4,8 @@ import t from 'tap'
 import { type Assigned, SESSION_CLOSE } from '../../src/api/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { errorCode } from '../../src/lib/errors.ts'
+import { StatusOutbox } from '../../src/worker/session/status-outbox.ts'
+import { statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { LIMIT_MS, world } from './agent-world.ts'
 import { makeSecret, makeTask } from './task-factory.ts'
@@ -141,6 +143,23 @@ t.test('a status without an acknowledgement is sent again', async (t) => {
   m1.acknowledges = true
   await until(() => m1.state('a') === 'running', 'the newest status to arrive')
   await stop()
+})
+
+t.test('a status that is sent again does not displace a newer one', async (t) => {
+  const outbox = new StatusOutbox()
+  outbox.add('a', statusOf('running'), 0)
+  outbox.take(0)
+  outbox.add('a', statusOf('failed'), 0)
+  outbox.requeue()
+  t.match(outbox.take(0)?.updates, [{ taskId: 'a', status: { state: 'failed' } }])
+})
+
+t.test('a batch has at most the 500 statuses that managers accept', async (t) => {
+  const outbox = new StatusOutbox()
+  for (let at = 0; at < 501; at++) outbox.add(`t${at}`, statusOf('running'), 0)
+  const first = outbox.take(0)!
+  outbox.acknowledge(first.sequence)
+  t.same([first.updates.length, outbox.take(0)?.updates.length], [500, 1])
 })
 
 t.test('statuses that the old leader has lost reach the new one', async (t) => {
@@ -585,4 +604,23 @@ t.test('a task starts only when a stopping writer of its volume has ended, unles
   t.equal(await overlaps({ slot: 2 }, 'shutdown'), true, 'another replica')
   t.equal(await overlaps({}, 'running'), true, 'start-first')
   t.equal(await overlaps({ soleWriterOf: ['data'] }, 'running'), false, 'start-first with one writer')
+})
+
+t.test('a writer waits for a stopping container whose assignment the worker has lost', async (t) => {
+  const { manager, startAgent, until, engine, clock, storage } = world({
+    behaviour: () => ({ stop: { afterMs: 8_000, code: 0 } }),
+  })
+  const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Source: 'data', Target: '/data' }] } }
+  const m1 = manager('m1')
+  m1.assigned = [assigned(makeTask({ id: 'old', spec }))]
+  const first = startAgent([m1])
+  await until(() => m1.state('old') === 'running', 'the old task')
+  await first.stop()
+  await storage.write([{ kind: 'removed', key: { kind: 'task', id: 'old' } }])
+  m1.assigned = [assigned(makeTask({ id: 'new', spec }))]
+  const second = startAgent([m1])
+  await clock.advance(4_000)
+  t.equal(engine.containers().filter(({ state }) => state === 'running').length, 1)
+  await until(() => m1.state('new') === 'running', 'the new task')
+  await second.stop()
 })
