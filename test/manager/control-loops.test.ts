@@ -495,6 +495,15 @@ t.test('a task that the policy does not restart stays, even without history', as
   await cluster.stop()
 })
 
+t.test('max-attempts ends the restarts although the history limit is lower', async (t) => {
+  const cluster = await SmallCluster.start({ cluster: { spec: { Orchestration: { TaskHistoryRetentionLimit: 1 } } } })
+  const TaskTemplate = { ContainerSpec: { Image: 'crash=100' }, RestartPolicy: { Delay: nanos(100), MaxAttempts: 3 } }
+  await cluster.create('web', replicatedSpec(1, { TaskTemplate }))
+  await cluster.clock.advance(5_000)
+  t.equal(cluster.events.filter(({ kind, objectKind }) => kind === 'create' && objectKind === 'task').length, 4)
+  await cluster.stop()
+})
+
 t.test('two services that are created at the same time get different ports without a refusal', async (t) => {
   const cluster = await SmallCluster.start()
   const spec = { ...replicatedSpec(0), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
