@@ -267,6 +267,7 @@ t.test('a node that lacks its address is named as the cause, in both directions 
   const cause = /nothing passes: n2 announces 10\.77\.0\.2, but has 10\.77\.0\.42: if its address has changed/
   t.match(said(n2), [cause, cause])
   t.match(said(n2, result('network', 'ingress', 'n2'))[0], 'WireGuard', 'a NAT that works is not the cause')
+  t.match(said(n2, result('network', 'secret', 'n2')), [cause, cause], 'WireGuard follows a new address by itself')
   const dataPath = { ...QUIET_REPORT, problems: [{ code: ADDRESS_GONE, message: 'it is gone', subject: '' }] }
   t.match(said({ ...n2, dataPath }), [/n2 reports: it is gone$/, /n2 reports: it is gone$/])
 })

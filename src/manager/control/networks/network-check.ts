@@ -41,7 +41,7 @@ export interface CheckedNode {
 export function checkResult(view: StoreView, checked: readonly CheckedNode[]): NetworkCheckJson {
   const probes: NetworkProbeJson[] = []
   const problems: string[] = []
-  const causes = addressCauses(checked)
+  const causes = addressCauses(view, checked)
   for (const { node, answer } of checked) {
     const from = nameOf(node)
     if ('error' in answer) {
@@ -81,11 +81,11 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
  * By node id, for nodes that no other node can reach: a text that says what is wrong with the node's announced address. A wrong address
  * breaks both directions, because other nodes drop packets that come from an unknown address.
  */
-function addressCauses(checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
+function addressCauses(view: StoreView, checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
-  const reached = new Set(
-    results.filter(({ kind, answered }) => kind === 'network' && answered > 0).map(({ to }) => to),
-  )
+  // WireGuard follows a changed address by itself, so only plain networks show that the announced one works.
+  const plain = results.filter(({ kind, networkId }) => kind === 'network' && isPlain(view.get('network', networkId)))
+  const reached = new Set(plain.filter(({ answered }) => answered > 0).map(({ to }) => to))
   return new Map(
     checked.flatMap(({ node, answer }): readonly (readonly [string, string])[] => {
       if (reached.has(node.id)) return []
