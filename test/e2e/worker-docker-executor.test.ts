@@ -41,15 +41,17 @@ const clock = new SystemClock()
 const random = new SystemRandom()
 const engine = await WorkerEngine.up('swarmctl-worker')
 t.teardown(() => engine.down())
-const executor = new DockerExecutor({
-  nodeId: NODE_ID,
-  engine: `unix://${engine.socket}`,
-  execRoot: engine.execRoot,
-  engineProc: engine.proc,
-  clock,
-  log: silentLog,
-  dockerSocket: () => Promise.resolve({ path: join(engine.dir, 'swarmd.sock'), isShared: false }),
-})
+const newExecutor = (): DockerExecutor =>
+  new DockerExecutor({
+    nodeId: NODE_ID,
+    engine: `unix://${engine.socket}`,
+    execRoot: engine.execRoot,
+    engineProc: engine.proc,
+    clock,
+    log: silentLog,
+    dockerSocket: () => Promise.resolve({ path: join(engine.dir, 'swarmd.sock'), isShared: false }),
+  })
+const executor = newExecutor()
 
 const shell = (script: string, over: ContainerSpec = {}): ContainerSpec => ({
   Image: BOX_IMAGE,
@@ -88,6 +90,7 @@ async function until(condition: () => boolean, what: string): Promise<void> {
 
 const bench: Workbench = {
   executor,
+  former: newExecutor(),
   clock,
   task: (fixture) =>
     taskOf(

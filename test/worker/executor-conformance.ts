@@ -38,6 +38,8 @@ export const FIXTURE_MEMORY_BYTES = 16 * 1024 * 1024
 
 export interface Workbench {
   readonly executor: Executor
+  /** another executor of the same node and engine, which stands for a swarmd that has ended */
+  readonly former: Executor
   readonly clock: Clock
   /** a new task with its own id */
   task(fixture: Fixture): Task
@@ -131,6 +133,17 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     await bench.wait(executor.remove(running, never), 'remove')
     t.equal(await bench.wait(executor.stop(running, never), 'stop'), undefined, 'it is gone')
     await bench.wait(executor.remove(running, never), 'removing what is gone')
+  })
+
+  await t.test('a watch reports a container that the engine creates late, for a former swarmd', async (t) => {
+    const watch = watching(bench)
+    await bench.until(() => watch.listed() !== undefined, 'the list')
+    const task = bench.task('steady')
+    const late = await bench.wait(bench.former.prepare(makeResolvedTask(task), never), 'prepare')
+    await bench.until(() => watch.seen.has(task.id), 'its report')
+    t.match(watch.seen.get(task.id), { containerId: late.containerId, state: 'created' })
+    await bench.wait(executor.remove(late, never), 'remove')
+    await watch.end()
   })
 
   await t.test('a watch lists existing containers, then reports ends and removals', async (t) => {

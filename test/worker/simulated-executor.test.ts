@@ -37,6 +37,7 @@ t.test('the simulated executor passes the conformance tests', async (t) => {
   })
   await executorConformance(t, {
     executor: new SimulatedExecutor({ engine, clock }),
+    former: new SimulatedExecutor({ engine, clock }),
     clock,
     task: (fixture) =>
       makeTask({

@@ -31,9 +31,10 @@ const RECONNECT_MS = { first: 50, max: 1_000 }
 const INSPECTS_AT_ONCE = 8
 /**
  * The container events to subscribe to. `oom` is needed because an engine may notice an OOM kill only after the container's exit. `kill` is
- * needed because it may mean that the engine is shutting down.
+ * needed because it may mean that the engine is shutting down. `create` is needed because a slow engine may finish the request of a swarmd
+ * that has ended since.
  */
-const EVENTS = ['start', 'die', 'destroy', 'health_status', 'oom', 'kill']
+const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'kill']
 /**
  * Intervals at which a starting container is inspected for failed health checks. Polling is cheaper than events here: the only event for a
  * failed check is `exec_die`, which also fires for every check of every healthy container.
@@ -53,8 +54,8 @@ export class ContainerTracker {
   readonly #stopping = new Set<string>()
   /** Ids of the containers for which an `oom` event has arrived. A busy engine can send that event and still leave `OOMKilled` false. */
   readonly #withOomEvent = new Set<string>()
-  /** ids of tasks whose container is being created by this process */
-  readonly #making = new Set<string>()
+  /** ids of tasks whose container is being created by this process, with the container's id once its event has arrived */
+  readonly #making = new Map<string, string | undefined>()
   /** timers for the next inspection of containers that wait for their first successful health check */
   readonly #checkLooks = new Map<string, Timer>()
   /** Inspects a container and reports its state to the watcher. Set only while the engine's events are being read. */
@@ -105,8 +106,12 @@ export class ContainerTracker {
    * does not remove the container for being incomplete.
    */
   making(taskId: string): () => void {
-    this.#making.add(taskId)
-    return () => this.#making.delete(taskId)
+    this.#making.set(taskId, undefined)
+    return () => {
+      const containerId = this.#making.get(taskId)
+      this.#making.delete(taskId)
+      if (containerId && !this.#known.has(containerId)) this.#tell?.(containerId)
+    }
   }
 
   /** Call this when this process has created a container. Returns the container's state. */
@@ -308,6 +313,11 @@ export class ContainerTracker {
       else gone()
       return
     }
+    if (action === 'create' && this.#making.has(taskId)) {
+      this.#making.set(taskId, containerId)
+      return
+    }
+    if (action === 'create' && before) return
     if (action === 'start' && this.#starting.has(containerId)) return
     this.inspect(containerId).then(
       (container) => {

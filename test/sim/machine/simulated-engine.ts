@@ -200,7 +200,8 @@ export class SimulatedEngine {
     return this.#containers.get(containerId)?.behaviour
   }
 
-  create(task: Task, behaviour: Behaviour): ObservedContainer {
+  /** @param creator the watcher of the executor that asks, which gets the result and needs no event */
+  create(task: Task, behaviour: Behaviour, creator?: ContainerWatcher): ObservedContainer {
     const there = this.#ofTask(task.id)
     if (there) return there.view
     const number = ++this.#made
@@ -232,6 +233,7 @@ export class SimulatedEngine {
     this.#containers.set(container.view.containerId, container)
     this.#hooks.set(task.id, container.hooks)
     this.onState(task, 'created')
+    this.#emit((watcher) => watcher !== creator && watcher.onChange(container.view))
     return container.view
   }
 

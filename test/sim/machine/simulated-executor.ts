@@ -28,6 +28,7 @@ export class SimulatedExecutor implements Executor {
   readonly #files = new Set<string>()
   /** set while the watch waits for the engine */
   #waiting: ContainerWatcher | undefined
+  #watcher: ContainerWatcher | undefined
 
   constructor(options: { readonly engine: SimulatedEngine; readonly clock: Clock }) {
     this.#engine = options.engine
@@ -46,6 +47,7 @@ export class SimulatedExecutor implements Executor {
   }
 
   async watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
+    this.#watcher = watcher
     while (!signal.aborted) {
       this.#waiting = this.#engine.up ? undefined : watcher
       if (this.#engine.up) await this.#engine.watch(watcher, signal)
@@ -67,7 +69,7 @@ export class SimulatedExecutor implements Executor {
     await this.#wait(behaviour.createMs ?? DEFAULT_MS.create)
     await this.#engine.thawed()
     this.#check()
-    return this.#engine.create(task, behaviour)
+    return this.#engine.create(task, behaviour, this.#watcher)
   }
 
   async fetchImage({ image, serviceId, taskId }: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
