@@ -22,7 +22,7 @@ import { DataOperator } from './data/data-operator.ts'
 import { WrongClocks } from './faults/cluster-clocks.ts'
 import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from './faults/cluster-cuts.ts'
 import { WorkerDamage } from './faults/cluster-damage.ts'
-import { loseMajority, resetEstranged } from './faults/cluster-disaster.ts'
+import { loseMajority, rejoinStranded, resetEstranged } from './faults/cluster-disaster.ts'
 import { ClusterFaults } from './faults/cluster-faults.ts'
 import { rebootWorker } from './faults/cluster-reboot.ts'
 import { Rewinds } from './faults/cluster-rewinds.ts'
@@ -256,6 +256,7 @@ class ClusterSimulation {
     for (let looks = 0; looks < STABLE_LOOKS; ) {
       await cluster.advance(LOOK_MS)
       resetEstranged(cluster)
+      rejoinStranded(cluster)
       const open = [
         ...(cluster.profile.volumeOperationShare > 0 ? this.#advice.follow() : []),
         ...complaints(machines, orphans),

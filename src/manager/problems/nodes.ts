@@ -139,7 +139,7 @@ function down(view: StoreView, node: Node): Finding {
     Summary: `node ${nodeName(view, node.id)} is down`,
     Cause: node.status.message,
     Advice:
-      'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good.',
+      'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good. If all managers were replaced meanwhile, run "swarmctl swarm rejoin" on it.',
     Command: whyNode(view, node),
     Since: node.downSince,
   }

@@ -102,6 +102,20 @@ export function resetEstranged(cluster: SimulatedCluster): void {
   }
 }
 
+/** A node that was away while all its managers were replaced cannot find the cluster. Its operator runs `swarm rejoin`, as `status` advises. */
+export function rejoinStranded(cluster: SimulatedCluster): void {
+  const leader = cluster.leader()
+  const store = leader?.manager?.store
+  if (!leader?.files || !store) return
+  const managers = cluster.machines.filter(({ files }) => files?.role === 'manager')
+  for (const machine of cluster.machines) {
+    if (!machine.up || store.get('node', machine.files?.nodeId ?? '')?.status.state !== 'down') continue
+    if (managers.some((manager) => manager === machine || machine.knows(manager.address))) continue
+    cluster.trace(machine.host, 'rejoins, since it knows only former managers')
+    machine.rejoin({ nodeId: leader.files.nodeId, address: leader.address })
+  }
+}
+
 /** Also removes nodes that had left according to the lost entries. */
 async function removeLost({ cluster, requests }: DisasterOptions, survivor: SimMachine): Promise<void> {
   const store = survivor.manager!.store
