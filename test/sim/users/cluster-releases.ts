@@ -153,7 +153,8 @@ export class Pipelines {
     const image = (program: string): string => `${program}:${this.#version}`
     const needs = { migrate: 'db:healthy', web: 'migrate:completed', worker: 'web:started' }[name]
     const migration = this.#happens(0.15) ? 'lengthy' : 'once'
-    const steps = [{ image: image(this.#happens(0.2) ? 'crashy' : migration) }]
+    // A step may wait for a service that never comes. Its default timeout is longer than the simulator waits for convergence.
+    const steps = [{ image: image(this.#happens(0.2) ? 'crashy' : migration), 'x-timeout': '5m' }]
     const base = {
       Name: `${STACK}_${name}`,
       Labels: {
