@@ -54,8 +54,10 @@ const steps = {
   e2e,
   soak,
   'soak-left': () => {
-    sum.failed += listLeft(recordPath(root))
-    return true
+    // The list is no result of tests, so no sum follows it.
+    const left = listLeft(recordPath(root))
+    rmSync(scratch, { recursive: true, force: true })
+    process.exit(left === 0 ? 0 : 1)
   },
 }
 
@@ -102,7 +104,11 @@ async function soak(names) {
   process.env.SWARMCTL_TEST_PASSED = record
   const isChosen = (file) => names.length === 0 || names.some((name) => file.includes(name))
   const chosen = soakFiles().filter(isChosen)
-  if (chosen.length === 0) throw new Error(`there is no soak test for ${names.join(' ')}`)
+  if (chosen.length === 0) {
+    console.log(`there is no soak test for ${names.join(' ')}; "make soak-left" lists those that have not passed`)
+    sum.failed++
+    return false
+  }
   const left = notPassed(record, chosen)
   const [long, endToEnd] = ['soak', 'e2e'].map((folder) =>
     left.filter((file) => file.startsWith(`build/test/${folder}/`)),
