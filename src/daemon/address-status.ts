@@ -1,4 +1,4 @@
-// Decides what has become of an address that a node announces, for example after DHCP has given the machine another one. Pure.
+// Decides whether this machine still has an address that its node advertises, for example after DHCP has given the machine a new one.
 
 import { isIP } from 'node:net'
 import { deviceWith, type HostAddress } from '../overlay/kernel/host-survey.ts'

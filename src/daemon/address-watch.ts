@@ -50,7 +50,7 @@ export class AddressWatch {
     const { clock } = this.#options
     let seen: string | undefined
     while (!signal.aborted) {
-      // This list needs no child process, but it omits links without a carrier. So it only serves to trigger `look`.
+      // `machineAddresses` is cheap, but omits links without a carrier. So a change in its result only triggers `look`, which runs `ip`.
       const now = machineAddresses()
         .flatMap(({ address, isLocal }) => (isLocal ? [] : [address]))
         .join()

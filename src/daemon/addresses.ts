@@ -72,8 +72,7 @@ export function remoteAddress(text: string): string {
     const { host, port } = splitHostPort(match?.[1] ?? '', DEFAULT_PORT)
     if (host) return joinHostPort(host, port)
   } catch {
-    // The caught error asks for an address or interface of this machine. The error below asks for a host, because the
-    // address belongs to another machine.
+    // The caught error is dropped: its text asks for an address or interface of this machine, but a manager's address names another host.
   }
   throw invalid(`invalid remoteAddr "${text}": expected host[:port]`)
 }

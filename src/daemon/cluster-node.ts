@@ -98,11 +98,11 @@ export class ClusterNode {
   readonly usage: UsageMonitor
   /** the advertised IP address */
   readonly address: string
-  /** The manager that `rejoin` is connecting to; undefined at other times. */
+  /** The manager that `rejoin` is connecting to; undefined while no rejoin is in progress. */
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
-  /** the latest write of the list of managers to the membership file */
+  /** The latest write of the managers' addresses to the membership file. `run` waits for this write before it ends. */
   #noted: Promise<void> | undefined
   readonly #checked = new AbortController()
   #onRegistered: () => void = () => {}
@@ -286,7 +286,7 @@ export class ClusterNode {
     return this.#agent.tasks()
   }
 
-  /** Data for metrics. */
+  /** This node's data for metrics and support bundles. */
   facts(): MembershipFacts {
     const { nodeId, clusterId } = this.#identity.value
     const { manager } = this
@@ -410,12 +410,12 @@ export class ClusterNode {
     }
   }
 
-  /** Resolves when the clone check has ended, or after CLONE_CHECK_MS. Until that check ends, a manager looks like a worker. */
+  /** Waits up to CLONE_CHECK_MS for the check that no other machine has this node's identity. Until then, a manager looks like a worker. */
   untilChecked(): Promise<void> {
     return sleep(this.#options.clock, CLONE_CHECK_MS, this.#checked.signal)
   }
 
-  /** See `Agent.reportClone`. */
+  /** Keeps telling the managers that this machine is a clone of another node: see `Agent.reportClone`. */
   reportClone(signal: AbortSignal): Promise<void> {
     return this.#agent.reportClone(signal)
   }
@@ -452,8 +452,8 @@ export class ClusterNode {
   }
 
   /**
-   * Connects to this node's own manager at a local address, because the advertised address may not work from this machine, for example
-   * behind a NAT, or the stored one is an earlier address of this machine.
+   * Wraps `dialer`, so that this node reaches its own manager at a local address. The advertised address may not work from this machine
+   * (for example behind a NAT), and a stored address may be outdated.
    */
   #withLocalManager(dialer: Dialer): Dialer {
     const { advertiseAddress, listenAddress } = this.#options.membership

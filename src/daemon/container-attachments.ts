@@ -29,7 +29,7 @@ export interface ContainerAttachmentsOptions {
     ): Promise<ReadonlyMap<string, AttachedContainer>>
     watchDepartures(listener: () => void, signal: AbortSignal): Promise<void>
   }
-  /** recreates a container's pruned networks; absent if no engine can prune networks */
+  /** recreates those of a container's networks that the engine has pruned; absent if the engine never prunes networks */
   readonly keeper?: { prepare(containerId: string): Promise<void> }
   readonly log: Log
 }
@@ -38,7 +38,7 @@ export class ContainerAttachments implements AttachmentAccess {
   readonly #options: ContainerAttachmentsOptions
   /** ids of attachments whose container is still being created */
   readonly #pending = new Set<string>()
-  /** by attachment id: the container name that an older leader has refused to record, so that it is not sent again */
+  /** by attachment id: a container name that a leader of an older version has refused to record; such a name is not sent again */
   readonly #refused = new Map<string, string>()
   /** by attachment id: whether the leader has recorded the container as stopped; no entry if that is unknown */
   readonly #told = new Map<string, boolean>()
@@ -140,10 +140,11 @@ export class ContainerAttachments implements AttachmentAccess {
       const attachments = this.#options.agent.attachments()
       if (attachments.length === 0) continue
       const pending = new Set(this.#pending)
-      // after an error, the agent tries again later
+      // If the containers cannot be listed, nothing is released now. The agent tries again later.
       const used = await this.#containersOf(attachments).catch(() => undefined)
       for (const attachment of used ? attachments : []) {
-        // Skips attachments whose container is being created: a stopped container with the same address would be mistaken for it.
+        // Skips an attachment whose container is still being created, because a stopped container with the same address could be mistaken
+        // for the new one.
         if (pending.has(attachment.id) || this.#pending.has(attachment.id)) continue
         const container = used?.get(attachment.id)
         if (!container) await this.detach(attachment.id)

@@ -55,7 +55,7 @@ export interface ControlPortOptions {
   readonly limits?: Partial<ConnectionLimits>
 }
 
-/** WebSocket close code for a node that no longer has the required access; equal to SESSION_CLOSE.removed. */
+/** WebSocket close code for a node that no longer has the access that its connection requires; equal to SESSION_CLOSE.removed. */
 const CLOSE_FORBIDDEN = 4003
 
 /**
@@ -137,6 +137,7 @@ export class ControlPort {
   }
 
   /**
+   * Opens the port.
    * @param address port 0 picks a free port
    * @returns the address with the port that is used
    * @throws {CodedError} LISTEN_FAILED

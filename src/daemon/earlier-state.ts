@@ -15,7 +15,7 @@ export interface EarlierStateOptions {
   readonly directory: string
   readonly raftLog: string
   readonly raftKey: string
-  /** the files without which a node does not start */
+  /** the identity file and the membership file, without which a node does not start */
   readonly nodeFiles: readonly string[]
   readonly clock: Clock
   readonly log: Log

@@ -31,7 +31,7 @@ export class EngineSwarmWatch {
     this.#options = options
   }
 
-  /** Reuses an answer to `GET /info` that other code has fetched. That saves a request, for which the engine starts several programs. */
+  /** Checks an answer to `GET /info` that other code has fetched. That saves a request, for which the engine starts several programs. */
   observe(info: unknown): void {
     this.#observedMs = this.#options.clock.nowMs()
     this.#report(enginesSwarmProblem(this.#options.engine, asObject(info)) ?? '')
@@ -66,7 +66,7 @@ export class EngineSwarmWatch {
   }
 }
 
-/** Resolves when the events end. */
+/** Calls `onEvent` for each of the engine's EVENTS. Resolves when the event stream ends. */
 async function listen(engine: Engine, onEvent: () => void, signal: AbortSignal): Promise<void> {
   try {
     for await (const _ of await engine.docker(signal, 'newest').getEvents({ filters: EVENTS })) onEvent()

@@ -19,7 +19,7 @@ export function imageCommands(engine: Engine): NodeImages {
       case 'send-image':
         return pipeline(rewritten(await saveImage(engine, command.name), command.plan), bytes, { end: false, signal })
       case 'load-image':
-        // A failed load destroys its input stream. The PassThrough protects the link, so that the failure does not look like a broken link.
+        // A failed load destroys its input stream. The PassThrough takes that role, so that the connection to the other node stays intact.
         return loadImage(engine, rewritten(bytes.pipe(new PassThrough()), command.plan))
     }
   }

@@ -217,8 +217,8 @@ export class LocalManager {
       identity.subscribe((renewed) => this.#port.renew(renewed)),
       this.manager.raft.subscribe(() => {
         this.#options.onLeaderChange()
-        // While this manager's store was not current, the control port accepted managers without looking them up in the store. They are
-        // checked now.
+        // While this manager's store was not current, the control port accepted other managers without looking them up in the store. Their
+        // connections are checked now.
         if (this.manager.mayJudge()) this.#port.recheck()
       }),
       this.manager.store.subscribe((events) => {
@@ -263,8 +263,8 @@ export class LocalManager {
   }
 
   /**
-   * Throws if the membership file is older or newer than the Raft log. `--force-new-cluster` changes this manager's Raft id, and if the
-   * file and the log have different ids, no leader is ever elected.
+   * Throws if the membership file and the Raft log name different Raft ids for this manager, because no leader would ever be elected. That
+   * happens if only one of them dates from before a `--force-new-cluster`, which changes the id.
    */
   async #requireOwnLog(): Promise<void> {
     const { directory, membership, managers } = this.#options

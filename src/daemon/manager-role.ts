@@ -85,7 +85,7 @@ export class ManagerRole {
     return this.#local?.keysAreSettled === true
   }
 
-  /** Folders with keys that were set aside, and that autolock therefore has not encrypted. */
+  /** Folders with old keys that swarmd has moved out of the way. Autolock does not encrypt these keys. */
   foldersWithClearKeys(): readonly string[] {
     return this.#files.foldersWithClearKeys()
   }
@@ -121,7 +121,7 @@ export class ManagerRole {
     return this.#prepare((local) => local.beginAnew(given, from))
   }
 
-  /** If the state is damaged, saves its readable part for `beginAnew`: see `RaftFiles.salvage`. Call this after `run` has ended. */
+  /** If the Raft log is damaged, saves its readable part for `beginAnew`: see `RaftFiles.salvage`. Call this after `run` has ended. */
   async salvage(): Promise<void> {
     if (this.#damage) await this.#files.salvage(this.#membership.raftId)
   }
@@ -167,7 +167,7 @@ export class ManagerRole {
 
   async #prepare(change: (local: LocalManager) => Promise<void>): Promise<void> {
     const local = await this.#createManager(undefined)
-    // Listening is the step that fails most often, so it comes before the manager's state is written to disk.
+    // The control port is opened before the manager's state is written to disk, because opening it is the step that fails most often.
     await local.listen()
     try {
       await change(local)
@@ -218,8 +218,8 @@ export class ManagerRole {
   }
 
   /**
-   * Leaves damaged state untouched until the other managers have a leader, or have demoted this node.
-   * @throws `error` unless it means damage
+   * Handles damaged Raft state: waits until the other managers have a leader or have demoted this node, then sets the state aside.
+   * @throws `error` if it does not mean damaged state
    */
   async #repair(error: unknown, signal: AbortSignal): Promise<void> {
     const code = errorCode(error)
@@ -227,7 +227,8 @@ export class ManagerRole {
     if (await this.#files.recoverKey(error)) return
     const { onChange, log } = this.#options
     const reason = errorMessage(error)
-    // A store that differs from the leader's cannot be salvaged: a new cluster would apply the same log, and stop at the same entry.
+    // STATE_DIVERGED (this store differs from the leader's) cannot be salvaged: a new cluster would apply the same log, and stop at the
+    // same entry.
     this.#damage = { reason, canSalvage: code !== 'STATE_DIVERGED' && (await this.#files.canSalvage()) }
     log.error({ code, reason: this.damage }, 'the Raft state of this manager is damaged')
     onChange()
@@ -267,8 +268,9 @@ export class ManagerRole {
   }
 
   /**
-   * @throws {CodedError} FEATURE_LEVEL if this version of swarmd is too old; DEMOTED if the managers refuse this node
-   *   for another reason, because they will soon make it a worker again
+   * Joins the consensus group, and records that in the membership file.
+   * @throws {CodedError} FEATURE_LEVEL if this version of swarmd is too old; DEMOTED if the managers refuse this node for another reason,
+   *   because they will soon make it a worker again
    */
   async #joinConsensus(local: LocalManager, signal: AbortSignal): Promise<void> {
     const { log } = this.#options

@@ -8,10 +8,10 @@ export interface InitRequest {
   readonly listenAddress: string
   readonly advertiseAddress: string
   readonly dataPathAddress: string
-  /** 0 means the default, 4789 */
+  /** UDP port of the tunnels between nodes; 0 means the default, 4789 */
   readonly dataPathPort: number
   readonly defaultAddressPools: readonly string[]
-  /** 0 means the default, 24 */
+  /** prefix length of the subnets that networks get from the address pools; 0 means the default, 24 */
   readonly subnetSize: number
   readonly forceNewCluster: boolean
   /** With forceNewCluster: index of the snapshot to start from; undefined: the newest state. */

@@ -83,7 +83,7 @@ async function startUnit(): Promise<void> {
   throw new CodedError('DATA_PLANE_UNAVAILABLE', `overlay networks do not work on this node: ${problemOf(result)}`)
 }
 
-/** Removes what swarmd-net has left on this machine after its end: namespace, links, rules, state and log. Errors are logged. */
+/** Removes what a stopped swarmd-net has left on this machine: namespace, links, rules, state and log. Errors are only logged. */
 export async function removeNetProcess({ stateDirectory, runDirectory, log }: NetProcessOptions): Promise<void> {
   const child = spawn(
     nodeProgram(),

@@ -70,7 +70,7 @@ export function newCluster({ request, addresses, routes, wallMs, random }: NewCl
   }
 }
 
-/** The first objects have version 1, because clients read 0 as "not given". */
+/** Gives one of a new cluster's objects version 1, because clients read version 0 as "not given". */
 function first<T extends Cluster | Node | Network>(object: T): T {
   return { ...object, meta: { ...object.meta, version: 1 } }
 }

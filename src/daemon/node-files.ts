@@ -23,7 +23,7 @@ export type StoredNode =
   | { readonly kind: 'none' }
   | { readonly kind: 'locked'; readonly nodeId: string }
   | { readonly kind: 'ready'; readonly identity: Identity; readonly membership: Membership }
-  /** `message` is for users, with the remedies */
+  /** `message` tells users which file is damaged and what they can do. */
   | { readonly kind: 'damaged'; readonly message: string }
 
 const ADVICE = [

@@ -34,7 +34,7 @@ export class NodeRunner {
   readonly #options: NodeRunnerOptions
   #running: Running | undefined
   #failure: string | undefined
-  /** stops the loop in which a clone tells the managers that it still runs */
+  /** If this machine is a clone of another node, it keeps reporting that to the managers. This controller stops the reports. */
   #reports = new AbortController()
 
   constructor(options: NodeRunnerOptions) {

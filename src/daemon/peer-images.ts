@@ -65,7 +65,7 @@ export function peerImages(
   }
 }
 
-/** The image's id; empty if the container is gone. */
+/** Returns the id of the container's image, as a list of one; an empty list if the container is gone. */
 async function imageOfContainer(engine: Engine, containerId: string): Promise<readonly string[]> {
   const found = await engine.docker().getContainer(encodeURIComponent(containerId)).inspect().catch(unlessRefused)
   return found ? [asText(found.Image)] : []

@@ -64,8 +64,8 @@ export class RaftFiles {
   }
 
   /**
-   * Restores a key that the Raft log needs from the files that were set aside. A key ends up there if somebody replaces the key file by an
-   * old one without a checksum.
+   * Restores a key that the Raft log needs from the files that were set aside. The key is among those files if somebody replaces the key
+   * file by an old one without a checksum.
    * @param error why the manager has stopped
    * @returns whether the manager should start again
    */
@@ -140,8 +140,7 @@ export class RaftFiles {
 
   async #whyNoKey(): Promise<string> {
     const [newest] = await findSetAside(withCopy(this.#key.path))
-    // If the key file was set aside without a Raft log, it was damaged. If a log lies beside it, it is just the copy that belongs to that
-    // log.
+    // A key file that was set aside alone was damaged. One that was set aside together with a Raft log is only the copy of that log's key.
     const wasDamaged = newest !== undefined && !existsSync(raftDirectory(dirname(newest)))
     return wasDamaged ? `is not usable: a damaged one was set aside in ${dirname(newest)}` : 'is missing'
   }

@@ -18,7 +18,7 @@ const CONNECT_MS = 1_500
 const MAX_RELAYS_PER_NODE = 256
 const SWITCHED = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n'
 
-/** @param addressOf the control port of a manager; undefined for any other node */
+/** Serves `/relay/NODE`. `addressOf` returns the address of a manager's control port, and undefined for any other node. */
 export function serveRelays(port: ControlPort, addressOf: (nodeId: string) => string | undefined, clock: Clock): void {
   const counts = new Map<string, number>()
   const count = (nodeId: string, change: number): void => {

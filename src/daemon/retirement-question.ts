@@ -1,5 +1,5 @@
-// `/retirement` on the control port: before a worker leaves, it asks whether volumes need it. Every manager answers from its own store once
-// that is current, so the worker need not know the leader, and one upgraded manager is enough.
+// `/retirement` on the control port: before a worker leaves the cluster, it asks whether services still need the volumes on it. Any manager
+// with a current store can answer, so the worker need not know the leader, and only one manager must be new enough to know the path.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import type { HoldJson } from '../api/retirement.ts'
@@ -24,7 +24,7 @@ export interface RetirementSource {
   transfers(): { transferOf(volumeId: string): TransferJson | undefined } | undefined
 }
 
-/** Answers a node with its holds: the volumes that still need this node. A node cannot ask about other nodes. */
+/** Answers a node with the list of its volumes that are still needed (its "holds"). A node cannot ask about other nodes. */
 export function serveRetirement(port: ControlPort, source: RetirementSource, clock: Clock): void {
   const answer = (view: StoreView, nodeId: string) => {
     const transfers = source.transfers()

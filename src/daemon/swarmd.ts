@@ -65,7 +65,7 @@ export class Swarmd {
   #joiningAs: string | undefined
   /** Whether this manager's keys on disk are encrypted, and nobody has entered the unlock key since swarmd started. */
   #locked = false
-  /** Why the node's files cannot be read, for users. No node runs then. */
+  /** If the node's files cannot be read: a text for users that says why. No node runs while this is set. */
   #damage: string | undefined
   #isClosing = false
   /** Runs init, join, leave and unlock one after the other. */
@@ -96,7 +96,7 @@ export class Swarmd {
     this.fatal.catch(() => {})
     this.#runner = new NodeRunner({
       retireDataPlane: () => dataPlane.retire(),
-      // `join` itself reports a failure during a join. Any other failure stops swarmd.
+      // During a join, `join` reports the node's failure to its caller. At any other time, the failure stops swarmd.
       onFailure: (error) => {
         if (this.#joiningAs === undefined) this.#stop(error)
       },
@@ -160,8 +160,8 @@ export class Swarmd {
   }
 
   /**
-   * Stops the node without leaving the cluster: its containers keep running. The process must end afterwards, because a request that a
-   * hanging engine never answers stays open. The next start continues from there, as after a crash.
+   * Stops the node without leaving the cluster: its containers keep running. The process must end afterwards, because requests to a hanging
+   * engine may still be open. The next start recovers from unfinished work as after a crash.
    */
   async close(): Promise<void> {
     const { clock, log } = this.#options
@@ -176,7 +176,7 @@ export class Swarmd {
       log.warn({ waitedMs: STOP_TIMEOUT_MS }, 'stopping with unfinished work: the Docker Engine or the disk may hang')
   }
 
-  /** @returns the node's id */
+  /** Creates a cluster with this machine as its first manager, and returns the node's id. */
   init(request: InitRequest): Promise<string> {
     return this.#mutex.run(async () => {
       if (this.node && request.forceNewCluster) return this.#forceNewCluster(this.node, request)
@@ -269,7 +269,7 @@ export class Swarmd {
     if (!running.manager && !running.damage) throw notManager()
     if (!before) throw missingFile(this.#membershipFile.path)
     const addresses = this.#addressesAgain(request, before)
-    // A manager that could not restart from its files must not become the only manager.
+    // Without its identity file, this manager could not restart, so it must not become the cluster's only manager.
     if (!(await this.#identityFile.read())) throw missingFile(this.#identityFile.path)
     await this.#runner.stop()
     const { identity, nodeId } = running
@@ -327,7 +327,7 @@ export class Swarmd {
     return node
   }
 
-  /** The machine's addresses may have changed while swarmd was stopped, and a manager cannot listen on an address that is gone. */
+  /** Updates the membership if the machine's addresses changed while swarmd was stopped: a manager cannot listen on a lost address. */
   async #withPresentAddresses(membership: Membership): Promise<Membership> {
     const news = await new AddressWatch({ ...this.#options, directory: this.#directory, membership }).look()
     return news?.next ? this.#moved(membership, news.next) : membership
@@ -394,7 +394,7 @@ export class Swarmd {
   async #forget(clearDisk: () => Promise<void>): Promise<void> {
     const { node } = this
     await this.#runner.stop()
-    // Even a node whose join failed may have received tasks.
+    // The containers are removed even after a failed join, because the node may already have received tasks.
     if (node) await this.#runner.removeContainers(node)
     await this.#identityFile.remove()
     await clearDisk()
@@ -424,7 +424,7 @@ export class Swarmd {
     const stored = await this.#identityFile.read().catch(() => undefined)
     const nodeId = stored?.nodeId ?? assigned.flatMap((one) => (one.kind === 'task' ? one.task.nodeId : []))[0]
     if (nodeId === undefined || nodeId === newNodeId) return
-    // This starts swarmd-net, without which the engine cannot take a container off its networks.
+    // Asking for the facts starts swarmd-net, which the engine needs to take a container off its networks.
     await this.#options.dataPlane.facts().catch(() => {})
     const nobody = { nodeId, clusterId: '', certPem: '', keyPem: '', rootsPem: [] }
     const nowhere = { listen: DEFAULT_LISTEN_ADDRESS, advertise: DEFAULT_LISTEN_ADDRESS, dataPath: '' }

@@ -17,7 +17,7 @@ export interface TlsFlags {
   readonly tlskey?: string | undefined
 }
 
-/** How the API is served on TCP. */
+/** Whether the API uses TLS on TCP, and whether its certificates come from files or from the cluster's CA. */
 export type ApiTls =
   /** No TLS. `isMeant` is true if the user chose this explicitly with --tls=false. */
   | { readonly kind: 'off'; readonly isMeant: boolean }
@@ -27,7 +27,7 @@ export type ApiTls =
 /** @throws {CodedError} INVALID_FLAG, TLS_CONFIGURATION */
 export function apiTls(flags: TlsFlags, environment: NodeJS.ProcessEnv): ApiTls {
   const { tls, tlsverify, tlscacert, tlscert, tlskey } = flags
-  // As in dockerd, clients need a certificate, except with --tlsverify=false, which still enables TLS.
+  // As in dockerd, clients need a certificate unless --tlsverify=false is given. That flag still turns TLS on.
   const verify = tlsverify ?? true
   if (!tls && tlsverify === undefined) {
     const idle = (['tlscacert', 'tlscert', 'tlskey'] as const).find((name) => flags[name] !== undefined)

@@ -13,7 +13,7 @@ const FLAGS = [
 /** The V8 version of Node.js 24. Other versions have other flag names, and print an error for an unknown flag. */
 const MEASURED_V8 = '13.6.'
 
-/** Safe to call more than once. After the first call, V8 rejects its code caches, so modules that are loaded later load more slowly. */
+/** Safe to call more than once. Changed flags invalidate V8's code caches, so modules that are imported later load more slowly. */
 export function tuneV8ForManager(): void {
   if (!process.versions.v8.startsWith(MEASURED_V8)) return
   limitHeapGrowth()

@@ -1,4 +1,4 @@
-// Logs: a constant message with data in fields. The interface is pino's; tests and the simulator use a silent log.
+// The logging interface, which is pino's: a constant message, with data in fields. Tests and the simulator use a silent log.
 
 import { pino } from 'pino'
 

@@ -1,4 +1,4 @@
-// Randomness as a dependency: from the operating system in production, from a seed in the simulator.
+// The source of random numbers: the operating system in production, a seed in the simulator.
 
 import { randomBytes, randomInt } from 'node:crypto'
 import { customAlphabet } from 'nanoid'

@@ -17,7 +17,7 @@ export interface ApplyQueueOptions<Result> {
   readonly storage: RaftStorage
   readonly clock: Clock
   readonly sliceMs: number
-  /** random number of this run of the node; `onEntry` gets a request id only for entries that this run has proposed */
+  /** a random number that identifies this process; `onEntry` gets a request id only for entries that this process has proposed */
   readonly session: number
   readonly onEntry: (entry: Entry, requestId: number | undefined, result: Result | undefined) => void
   readonly onRestored: (meta: SnapshotMeta) => void

@@ -27,7 +27,7 @@ export class Ballot {
     this.#vote = ''
   }
 
-  /** The caller has checked that the rules allow this vote. */
+  /** Records this member's vote in the current term. The caller has checked that the safety rules allow the vote. */
   cast(candidate: RaftId): void {
     this.#vote = candidate
   }

@@ -117,7 +117,7 @@ function invalid(error: string): ConfChangeResult {
   return { kind: 'invalid', error }
 }
 
-/** Sorted, so that all members build identical configurations. */
+/** Sorts the ids, so that all members build identical configurations. */
 function sorted(ids: Iterable<RaftId>): readonly RaftId[] {
   return [...ids].sort(compareText)
 }

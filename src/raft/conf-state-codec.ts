@@ -3,7 +3,7 @@
 import { CodedError } from '../lib/errors.ts'
 import type { ConfState, Member, RaftId } from './types.ts'
 
-/** Far more than any real cluster; limits the cost of a damaged or malicious configuration. */
+/** Limit for each list in a configuration. It is far above any real cluster, and bounds the cost of damaged or malicious data. */
 const MAX_MEMBERS = 1_000
 
 export function encodeConfState(conf: ConfState): unknown {

@@ -212,8 +212,8 @@ export class ConnectionRaftTransport implements RaftTransport {
       this.#close(incoming, CLOSE_REMOVED, 'removed from the cluster')
       return undefined
     }
-    // A peer keeps at most one connection for messages and one for a snapshot. So it no longer uses an older one of the
-    // same kind, even if this side has not seen that one close.
+    // A peer keeps at most one connection for messages and one for a snapshot. So an older connection of the same kind is closed: the peer
+    // no longer uses it.
     for (const other of this.#incoming)
       if (other.from === frame.from && other.snapshot === incoming.snapshot) this.#close(other, 1000, 'replaced')
     incoming.from = frame.from

@@ -1,5 +1,5 @@
-// Processes the core's Ready batches in the order that core-types.ts requires: sends messages, writes to disk, and
-// queues committed entries to be applied.
+// Processes the batches of work (`Ready`) that the Raft core outputs, in the order that core-types.ts requires: sends messages, writes to
+// disk, and queues committed entries to be applied.
 
 import type { Clock, Timer } from '../lib/time/clock.ts'
 import type { ApplyQueue } from './apply-queue.ts'

@@ -72,7 +72,7 @@ export type ReadResult =
 export interface SoftState {
   readonly role: Role
   readonly term: number
-  /** empty if unknown */
+  /** the id of the known leader; empty if none is known */
   readonly leader: RaftId | ''
 }
 
@@ -104,7 +104,7 @@ export interface Ready {
   readonly committed: readonly Entry[]
   readonly proposals: readonly ProposalResult[]
   readonly reads: readonly ReadResult[]
-  /** undefined if unchanged */
+  /** the new role, term and leader; undefined if they have not changed since the last batch */
   readonly softState: SoftState | undefined
   /** the active configuration with all members' addresses; undefined if unchanged */
   readonly conf: ConfState | undefined

@@ -27,7 +27,7 @@ type MessageOf<K extends Message['kind']> = Extract<Message, { readonly kind: K 
 type Campaign = 'pre-vote' | 'vote' | 'transfer'
 
 /**
- * How many election timeouts a reluctant member skips before it campaigns (see `setReluctant`). In this time, the other
+ * How many election timeouts a member skips before it campaigns, if it should rather not lead (see `setReluctant`). In this time, the other
  * members can elect a leader even if their first election ends in a tie.
  */
 const RELUCTANT_TIMEOUTS = 3
@@ -41,15 +41,15 @@ export class RaftCore {
   #role: Role = 'follower'
   #leader: RaftId | '' = ''
   #leadership: Leadership | undefined
-  /** how many election timeouts this member skips before it campaigns; 0 if it is not reluctant */
+  /** how many election timeouts this member skips before it campaigns; 0 unless `setReluctant` has turned that on */
   #campaignsToPass = 0
   /** how many election timeouts this member has skipped since it last knew a leader */
   #campaignsPassed = 0
   /** This member has acknowledged the entries up to `index` to the leader of `term`. */
   #acknowledged = { term: 0, index: 0 }
-  /** a snapshot that has replaced the log and is not yet in a Ready */
+  /** a received snapshot that has replaced the log in memory, and that the driver has not been given yet */
   #restored: SnapshotMeta | undefined
-  /** values in the last Ready, so that the next one reports only changes */
+  /** the values in the last batch for the driver (`Ready`), so that the next batch reports only changes */
   #lastHardState: HardState
   #lastSoftState: SoftState
   #lastConf: ConfState | undefined
@@ -88,14 +88,14 @@ export class RaftCore {
     this.#settle()
   }
 
-  /** Safety does not depend on the election timeout, so members may change it at different times. */
+  /** Changes the election timeout. Safety does not depend on it, so members may change it at different times. */
   setElectionTicks(electionTicks: number): void {
     if (electionTicks === this.#context.limits.electionTicks) return
     Object.assign(this.#context.limits, { electionTicks })
     this.#election.reset()
   }
 
-  /** A reluctant member skips some election timeouts, so that other members campaign first. */
+  /** Makes this member skip some election timeouts before it campaigns, so that another member is likely to become the leader. */
   setReluctant(isReluctant: boolean): void {
     const timeouts = isReluctant ? RELUCTANT_TIMEOUTS : 0
     if (timeouts === this.#campaignsToPass) return
@@ -124,7 +124,7 @@ export class RaftCore {
     }
   }
 
-  /** Works only on the leader. Each member activates the change when it learns that the change is committed. */
+  /** Proposes a membership change on the leader. Each member activates the change when it learns that the change is committed. */
   proposeConfChange(change: ConfChange): AppendResult {
     return this.#leadership?.proposeConfChange(change) ?? { kind: 'refused', code: 'RAFT_NOT_LEADER' }
   }
@@ -180,7 +180,7 @@ export class RaftCore {
     this.#leadership?.tellCommit(index)
   }
 
-  /** A message to `peer` was dropped, or its connection closed. */
+  /** Call this when a message to `peer` was dropped, or the connection to `peer` has closed. */
   reportUnreachable(peer: RaftId): void {
     this.#leadership?.unreachable(peer)
   }
@@ -221,7 +221,7 @@ export class RaftCore {
     return { seq, mustPersist, hardState, snapshot, entries, committed, softState, conf, ...said }
   }
 
-  /** Ready `seq` and all earlier ones are durable. */
+  /** Call this when the batch `seq` and all earlier batches are on disk. */
   persisted(seq: number): void {
     for (const write of this.#writes.takeUpTo(seq)) {
       this.#context.log.written(write.logEnd)
@@ -233,7 +233,7 @@ export class RaftCore {
     this.#settle()
   }
 
-  /** The state machine contains everything up to `index`. */
+  /** Call this when the state machine has applied all entries up to `index`. */
   applied(index: number): void {
     this.#context.log.appliedTo(index)
     this.#context.membership.appliedTo(index)
@@ -376,7 +376,7 @@ export class RaftCore {
     this.#election.heardLeader()
   }
 
-  /** The commit index of a heartbeat is never beyond what this member has acknowledged. */
+  /** Handles a heartbeat. Its commit index never exceeds what this member has acknowledged, so a shorter log means lost data. */
   #heartbeat({ from, term, commit, readContext }: MessageOf<'heartbeat'>): void {
     const { log, outbox } = this.#context
     if (commit > log.lastIndex) throw forgotten(commit)
@@ -449,7 +449,8 @@ export class RaftCore {
   }
 
   /**
-   * Answers that the result is unknown, because the message may be a late copy of a request that was accepted earlier.
+   * Answers a forwarded request on a member that does not lead. The answer says that the result is unknown, because the message may be a
+   * late copy of a request that was accepted earlier.
    */
   #refuseForwarded({ kind, from, session, requestIds }: MessageOf<'propose'> | MessageOf<'read-index'>): void {
     const code = 'RAFT_LEADER_CHANGED'
@@ -528,9 +529,9 @@ export class RaftCore {
   }
 
   /**
-   * A new commit index alone is not written, because the leader sends it again after a restart. It is written together
-   * with other changes: a member that has stored a membership change must know after a restart that the previous change
-   * is committed.
+   * Returns the term, vote and commit index if they must be written. A new commit index alone is not written, because the leader sends it
+   * again after a restart. But it goes with every other write: a member that has stored a membership change must know after a restart that
+   * the previous change is committed.
    */
   #changedHardState(writes: boolean): HardState | undefined {
     const { ballot, log } = this.#context

@@ -2,9 +2,7 @@
 
 import type { RaftId } from './types.ts'
 
-/**
- * Request ids that are this much lower than the highest one count as seen. So the filter does not have to store them.
- */
+/** Request ids that are this much lower than the highest one count as seen, so that the filter need not store them. */
 const WINDOW = 65_536
 const MAX_SESSIONS = 64
 

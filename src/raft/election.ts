@@ -68,7 +68,7 @@ export class Election {
     return voteResult(this.#context.membership.sets, this.#votes)
   }
 
-  /** Counts a pre-vote. This member's own pre-vote counts as soon as the StartGuard allows it. */
+  /** Counts a pre-vote. This member's own pre-vote counts only once the wait after its start is over (start-guard.ts). */
   recordPreVote(voter: RaftId, granted: boolean): VoteResult {
     const { id, ballot, log } = this.#context
     const own = { term: ballot.term, lastIndex: log.lastIndex, lastTerm: log.lastTerm }

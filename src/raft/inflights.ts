@@ -8,7 +8,7 @@ interface Inflight {
 export class Inflights {
   readonly #maxCount: number
   readonly #maxBytes: number
-  /** Sorted by index. The first `#start` appends in it are already answered. */
+  /** The appends, sorted by index. The first `#start` of them are already answered. */
   #queue: Inflight[] = []
   #start = 0
   #sizeBytes = 0
@@ -31,7 +31,7 @@ export class Inflights {
     this.#sizeBytes += sizeBytes
   }
 
-  /** An answer for `index` also answers all earlier appends. */
+  /** Removes the appends up to `index` from the window, because an answer for `index` also answers all earlier appends. */
   freeTo(index: number): void {
     while (this.#start < this.#queue.length && this.#queue[this.#start]!.lastIndex <= index) {
       this.#sizeBytes -= this.#queue[this.#start]!.sizeBytes

@@ -18,7 +18,7 @@ export interface KeptSnapshot extends SnapshotRecord {
 }
 
 export class KeptSnapshots {
-  /** oldest first */
+  /** the kept snapshots, oldest first */
   #kept: readonly KeptSnapshot[] = []
   #limit = 0
 

@@ -14,7 +14,7 @@ import type { RaftId } from './types.ts'
  * notice the loss later and refuse their votes until then.
  */
 const ATTEMPTS = 6
-/** How many of these attempts a reluctant member skips, so that other members campaign first. */
+/** How many of these attempts a member skips if it should rather not lead (`setReluctant`), so that other members campaign first. */
 const RELUCTANT_ATTEMPTS = 3
 
 export interface LeaderWatchOptions {
@@ -57,7 +57,7 @@ export class LeaderWatch {
     this.#campaignSoon(1, term)
   }
 
-  /** A reluctant member lets other members campaign first. */
+  /** Makes this member skip its first attempts to replace a lost leader, so that other members campaign first. */
   setReluctant(isReluctant: boolean): void {
     this.#isReluctant = isReluctant
   }
@@ -74,7 +74,7 @@ export class LeaderWatch {
     this.#transfers = []
   }
 
-  /** Call this with each tick of the core. */
+  /** Fails the callers of `transferred` if the core has given up the transfer. Call this with each tick of the core. */
   tick(): void {
     if (this.#transfers.length === 0) return
     const { role, transferee } = this.#options.core.status()

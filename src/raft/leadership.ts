@@ -105,7 +105,7 @@ export class Leadership {
     return { kind: 'appended', index, term: ballot.term }
   }
 
-  /** Returns undefined if the batch is a duplicate, which needs no second answer. */
+  /** Appends proposals that a follower has forwarded. Returns undefined if the batch is a duplicate, which needs no second answer. */
   proposeForwarded(from: RaftId, session: number, requestIds: readonly number[], proposals: readonly Uint8Array[]) {
     const first = requestIds[0]
     if (first === undefined || !this.#duplicates.isNew(from, session, first)) return undefined
@@ -131,8 +131,7 @@ export class Leadership {
       this.#earlyReads.push({ from, session, requestIds })
     } else {
       this.#reads.add(from, session, requestIds)
-      // The member that reads must first apply all entries up to the commit index, so it must learn at once that they
-      // are committed.
+      // The follower that asks must apply all entries up to the commit index before it reads, so it is told that index at once.
       if (from !== this.#context.id) this.tellCommit(log.commit)
     }
   }
@@ -226,7 +225,7 @@ export class Leadership {
     return this.#context.log.commit >= this.#settleIndex
   }
 
-  /** The active configuration has changed, and with it the quorum and the peers. */
+  /** Call this when the active configuration has changed. Updates the peers, and checks what the new quorum has committed or confirmed. */
   confChanged(): void {
     const { log, ballot, membership } = this.#context
     this.#matchPeers()
@@ -248,7 +247,7 @@ export class Leadership {
     if (isJoint(membership.conf) && this.#pendingConfIndex <= log.commit) this.#appendConfChange(LEAVE_JOINT)
   }
 
-  /** Sends all due messages, combined into as few as possible. Called once for each Ready. */
+  /** Sends all due messages, combined into as few as possible. The core calls this once for each batch of output. */
   flush(): void {
     if (this.#reads.begin(this.#heartbeatDue)) this.#heartbeatDue = true
     if (this.#heartbeatDue) {

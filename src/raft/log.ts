@@ -26,8 +26,8 @@ export class RaftLog {
     this.#snapshot = snapshot
     const first = entries[0]
     if (first !== undefined && first.index <= snapshot.index) {
-      // Entries before the snapshot are stored for slow followers. The first of them can no longer be sent, because an append must name the
-      // term of the preceding entry. It only supplies that term for the second one.
+      // Entries before the snapshot are stored for slow followers. An append must name the term of the preceding entry, so the first stored
+      // entry cannot be sent: it only supplies that term for the second.
       this.#offset = first.index
       this.#offsetTerm = first.term
       this.#entries = entries.slice(1)
@@ -167,7 +167,7 @@ export class RaftLog {
     return entries
   }
 
-  /** Entries up to `index` are durable. The caller has checked that they were not replaced in the meantime. */
+  /** Records that entries up to `index` are on disk. The caller has checked that they were not replaced in the meantime. */
   written(index: number): void {
     this.#durable = Math.max(this.#durable, index)
   }

@@ -24,7 +24,7 @@ export class MembershipWaiters {
     })
   }
 
-  /** The active configuration has changed. */
+  /** Call this when the active configuration has changed. */
   conf(conf: ConfState): void {
     this.#joint = isJoint(conf)
     this.#settle()
@@ -45,7 +45,7 @@ export class MembershipWaiters {
   }
 
   expire(nowMs: number): void {
-    // Returns early, because this runs at each tick and creating an error with its stack trace is expensive.
+    // Returns early, because `expire` runs at each tick, and creating the error below with its stack trace is expensive.
     if (this.#waiters.length === 0) return
     this.#reject((waiter) => waiter.deadlineMs <= nowMs, unknown('no quorum of managers answered in time'))
   }

@@ -1,10 +1,7 @@
-// Knows the active configuration: the one after the last committed membership change. Each member activates a change
-// when it learns that the change is committed.
-//
-// Safety requires that every majority of one configuration shares a member with every majority of the next one. So a
-// member that has stored a change must have activated the previous one, even after a restart. For this reason, the
-// leader appends a change only after the previous one is committed, and members store the commit index together with
-// the entries.
+// Tracks the active configuration: the one after the last committed membership change. Each member activates a change when it learns that
+// the change is committed. Safety requires that every majority of one configuration shares a member with every majority of the next one. So
+// a member that has stored a change must have activated the previous one, even after a restart. For this reason, the leader appends a
+// change only after the previous one is committed, and members store the commit index together with the entries.
 
 import { assert } from '../lib/errors.ts'
 import { applyConfChange, isMember } from './conf-change.ts'

@@ -98,7 +98,7 @@ export class PeerLink {
     return this.#options.address
   }
 
-  /** Call this when a message of the peer has arrived on the peer's own connection. */
+  /** Call this when a message from the peer has arrived on the connection that the peer has dialed. Most pings are then skipped. */
   heard(): void {
     this.#hasHeard = true
   }

@@ -25,8 +25,8 @@ export class Progress {
   /** Set by every message of the follower and cleared by each check of the quorum. A new follower counts as active. */
   #recentlyActive = true
   /**
-   * The value of `#recentlyActive` before the last quorum check cleared it. The follower still counts as active by this value, because it
-   * cannot have answered again right after a check.
+   * The value of `#recentlyActive` before the last quorum check cleared it. Without this value, every follower would look inactive right
+   * after a check, until its next answer.
    */
   #activeBefore = false
 
@@ -147,7 +147,7 @@ export class Progress {
     this.#readContext = Math.max(this.#readContext, readContext)
   }
 
-  /** A message was lost, so the leader must find out again which entries the follower has. */
+  /** Call this when a message to the follower was lost. The leader must then find out again which entries the follower has. */
   unreachable(): void {
     if (this.#state !== 'replicate') return
     this.#reset('probe')

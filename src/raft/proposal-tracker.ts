@@ -57,7 +57,7 @@ export class ProposalTracker<Result> {
   }
 
   /**
-   * An entry was applied.
+   * Call this for each applied entry. Resolves the entry's proposal, and fails those that can no longer be applied.
    * @param requestId set if this node proposed the entry
    */
   applied(entry: { readonly index: number; readonly term: number }, requestId?: number, result?: Result): void {

@@ -5,7 +5,7 @@ import { Histogram } from '../lib/collections/histogram.ts'
 /** upper bounds of the histogram's buckets, in milliseconds */
 const SYNC_BUCKETS_MS: readonly number[] = [0.25, 0.5, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]
 
-/** All numbers start at 0 when the process starts. */
+/** All counters start at 0 when the process starts. */
 export interface RaftMetrics {
   appendedEntries: number
   appliedEntries: number

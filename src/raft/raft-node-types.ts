@@ -46,7 +46,7 @@ export interface RaftConfig {
    */
   readonly keepEntries: number
   readonly keepBytes: number
-  /** after this time, the node stops applying entries for a moment, so that other work can run */
+  /** how long the node applies entries before it pauses, so that other work can run */
   readonly applySliceMs: number
   /** after this time, an unanswered proposal or read fails */
   readonly requestTimeoutMs: number
@@ -90,10 +90,10 @@ export interface RaftNodeOptions<Result> {
   readonly id: RaftId
   /** true if this member has stored state before, so that an empty storage means data loss */
   readonly hasJoined?: boolean | undefined
-  /** opened and closed by the node */
+  /** the member's durable state; the RaftNode opens and closes it */
   readonly storage: RaftStorage
   readonly stateMachine: StateMachine<Result>
-  /** started and closed by the node */
+  /** the connections to the other members; the RaftNode starts and closes them */
   readonly transport: RaftTransport
   readonly clock: Clock
   readonly random: Random

@@ -35,8 +35,8 @@ import type { ConfChange, ConfState, Entry, Member, RaftId, StoredState } from '
 /** `beginAnew` applies this many entries, which takes some milliseconds, and then lets other work run. */
 const ENTRIES_PER_SLICE = 50
 /**
- * How many election timeouts a member waits after its start to hear from the other voters (start-guard.ts). Three are enough, because a
- * member without a leader sends a pre-vote within two.
+ * How many election timeouts a member waits after its start to hear from the other voters (start-guard.ts). Three timeouts are enough,
+ * because a member without a leader sends a pre-vote within two.
  */
 const START_WAIT = 3
 
@@ -308,8 +308,8 @@ export class RaftNode<Result> {
   }
 
   /**
-   * A reluctant member campaigns only if no other member does. It still votes, and it still becomes leader if the
-   * leadership is transferred to it. This method may be called at any time.
+   * Makes this member campaign only if no other member does. It still votes, and it still becomes leader if the leadership is transferred
+   * to it. This method may be called at any time.
    */
   setReluctant(isReluctant: boolean): void {
     this.#isReluctant = isReluctant
@@ -545,8 +545,8 @@ export class RaftNode<Result> {
     this.#core = undefined
     this.#driver?.stop()
     this.#apply?.stop()
-    // Record lost state on disk. Only the current leader can detect the loss, so without the record this member could vote again after a
-    // restart. If the write fails, the original error is still the one to report.
+    // The loss of state is recorded on disk. It shows only in messages of the current leader, so without the record this member could vote
+    // again after a restart. If the write fails, the original error is still the one to report.
     if (errorCode(error) === 'RAFT_STATE_LOST')
       this.#options.storage.markLost(this.id, errorMessage(error)).catch(() => {})
     this.#scope.spawn('raft', () => Promise.reject(error))

@@ -48,7 +48,7 @@ export interface SnapshotReader {
   readonly chunkCount: number
   readonly sizeBytes: number
   chunks(): AsyncIterable<Uint8Array>
-  /** may be called more than once */
+  /** Ends the reading. May be called more than once. */
   release(): void
 }
 
@@ -418,7 +418,7 @@ export class RaftStorage {
     }
   }
 
-  /** The deletions are not synced: if a crash undoes them, recovery repeats them. */
+  /** Deletes `count` records in several batches. The deletions are not synced: if a crash undoes them, recovery repeats them. */
   async #deleteInSlices(count: number, keyOf: (offset: number) => string): Promise<void> {
     for (let start = 0; start < count; start += DELETE_SLICE) {
       const length = Math.min(DELETE_SLICE, count - start)

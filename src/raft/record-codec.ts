@@ -6,9 +6,9 @@ import { assert, CodedError } from '../lib/errors.ts'
 import type { Random } from '../lib/random.ts'
 
 export interface RecordKey {
-  /** 1–32 bytes of UTF-8; every record contains the id unencrypted */
+  /** the key's name, 1–32 bytes of UTF-8; every record contains it unencrypted */
   readonly id: string
-  /** 32 bytes */
+  /** the key itself, 32 bytes */
   readonly key: Uint8Array
 }
 

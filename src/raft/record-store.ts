@@ -6,7 +6,7 @@ export type RecordOperation =
   | { readonly kind: 'delete'; readonly key: string }
 
 export interface RecordWriteOptions {
-  /** the batch survives a crash once the promise has resolved */
+  /** if true, the batch survives a crash once the promise has resolved */
   readonly sync: boolean
   /**
    * What happens if the disk is full. True: the write fails with RAFT_DISK_FULL, and the store stays usable. False: the

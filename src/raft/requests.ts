@@ -10,7 +10,7 @@ type MessageOf<K extends Message['kind']> = Extract<Message, { readonly kind: K 
 export class Requests {
   readonly #context: CoreContext
   /**
-   * A random number for this run of the member. Answers with another number belong to an earlier run and are ignored.
+   * A random number that identifies this process. Answers with another number belong to an earlier process of this member and are ignored.
    */
   readonly session: number
   #unsentProposals: { readonly requestId: number; readonly data: Uint8Array }[] = []
@@ -52,7 +52,7 @@ export class Requests {
     this.#expire(this.#reads, oldest, (requestId) => this.#refuseRead(requestId, 'RAFT_NO_ANSWER'))
   }
 
-  /** Sends all requests that were made since the last Ready. */
+  /** Sends all requests that were made since the core's last batch of output. */
   flush(leader: RaftId): void {
     const { outbox } = this.#context
     for (const batch of this.#proposalBatches()) {

@@ -25,7 +25,7 @@ export interface SalvagedState {
 
 type Read = <T>(key: string, decode: (plain: Uint8Array) => T) => T | undefined
 
-/** The result is suitable only for `RaftNode.beginAnew`. @returns undefined if no snapshot is complete */
+/** Returns the readable state, which only `RaftNode.beginAnew` may use; undefined if no snapshot is complete. */
 export function salvageState(records: ReadonlyMap<string, Uint8Array>, codec: RecordCodec): SalvagedState | undefined {
   const read: Read = (key, decode) => {
     const record = records.get(key)

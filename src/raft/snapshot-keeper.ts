@@ -20,7 +20,7 @@ export interface SnapshotKeeperOptions {
   readonly storage: RaftStorage
   readonly stateMachine: StateMachine<unknown>
   readonly transport: RaftTransport
-  /** a function, because the configuration may change while the node runs */
+  /** returns the node's current configuration, which may change while the node runs */
   readonly config: () => RaftConfig
   readonly metrics: RaftMetrics
   readonly clock: Clock
@@ -81,7 +81,7 @@ export class SnapshotKeeper {
     this.#options.spawn('snapshot', (signal) => this.#take(meta, chunks, firstKept, signal))
   }
 
-  /** The state machine has loaded a received snapshot. */
+  /** Call this when the state machine has loaded a received snapshot. The count towards the next snapshot then starts again. */
   restored(index: number): void {
     this.#lastIndex = Math.max(this.#lastIndex, index)
     this.#bytesSince = 0

@@ -17,7 +17,7 @@ export interface Standing {
 
 export class StartGuard {
   readonly #context: CoreContext
-  /** The first report of each member. Later ones do not matter: a later term began after this member's start, so it was not forgotten. */
+  /** The first Standing that each member reported. Later ones are ignored: a term that began after this member's start is not forgotten. */
   readonly #heard = new Map<RaftId, Standing>()
   #elapsed = 0
 
@@ -29,7 +29,7 @@ export class StartGuard {
     this.#elapsed++
   }
 
-  /** Call this when this member leads, or has all entries that a leader has committed. */
+  /** Ends the wait. Call this when this member leads, or has all entries that a leader has committed. */
   end(): void {
     this.#elapsed = Infinity
   }

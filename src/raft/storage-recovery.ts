@@ -80,7 +80,7 @@ export async function recoverState(records: RecordStore, codec: RecordCodec): Pr
 }
 
 /**
- * The store has no format record, which is part of the first durable write. So the store can only contain chunks of a
+ * Recovers a store that has no format record. That record is part of the first durable write, so such a store can only contain chunks of a
  * snapshot that was never completed.
  */
 async function recoverEmpty(records: RecordStore): Promise<RecoveredState> {

@@ -89,7 +89,7 @@ export function decodeEntry(key: string, plain: Uint8Array): { readonly entry: E
   }
 }
 
-/** Part of every durable write. With `lastIndex`, recovery detects that the end of the log is missing. */
+/** The record that is part of every durable write. With `lastIndex`, recovery detects that the end of the log is missing. */
 export interface StateRecord {
   readonly hardState: HardState
   readonly lastIndex: number

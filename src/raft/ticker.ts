@@ -28,7 +28,7 @@ export class Ticker {
     const restTicks = Math.floor(electionTicks / 2)
     const restMs = untilMultipleMs(clock.nowMs(), restTicks * tickMs)
     const mayRest = isLeader() && this.#ticksWithoutWork >= REST_AFTER_ELECTION_TIMEOUTS * electionTicks
-    // Rest only if the timer will run for nearly `restTicks` ticks. After a shorter time, the core's ticks would run ahead of real time.
+    // The leader rests only if the timer will run for nearly `restTicks` ticks. Otherwise the core's ticks would run ahead of real time.
     this.#isResting = mayRest && restMs > (restTicks - 1) * tickMs
     const count = this.#isResting ? restTicks : 1
     this.#timer = clock.setTimer(this.#isResting ? restMs : tickMs, () => {

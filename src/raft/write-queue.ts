@@ -29,8 +29,8 @@ export class WriteQueue {
   }
 
   /**
-   * Entries after `index` were replaced in memory. So the end of an earlier write no longer proves that the entries
-   * after `index` are on disk.
+   * Call this when the entries after `index` were replaced in memory. The pending writes have the old entries, so their completion must not
+   * mark the new ones as durable.
    */
   cutAfter(index: number): void {
     for (const write of this.#writes) write.logEnd = Math.min(write.logEnd, index)

@@ -1,5 +1,5 @@
-// Sends the HTTP requests of one ACME order. The library's own transport has neither a time limit nor a way to abort,
-// and sleeps through Retry-After in memory, where the next leader would not know of it.
+// Sends the HTTP requests of one ACME order. It replaces the transport of acme-client, which has no time limit and cannot be aborted. That
+// one also sleeps through a Retry-After, so the delay would not be stored for the next leader.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -22,7 +22,7 @@ export interface AcmeTransportOptions {
 
 const TIMEOUT_MS = 30_000
 const MAX_BYTES = 256 * 1024
-/** The delay if a server limits requests without saying for how long. */
+/** The delay before the next attempt, if the server reports a rate limit without a Retry-After. */
 const LIMITED_MS = 600_000
 
 export class AcmeTransport {

@@ -1,5 +1,5 @@
-// Executes one ACME order (RFC 8555 §7.4), from whichever state it is in. swarmd imports this file, and with it the
-// library, only for its first order.
+// Executes one ACME order (RFC 8555 §7.4), from whichever state it is in. swarmd imports this file, and with it the ACME library, only for
+// its first order.
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -83,7 +83,7 @@ async function signIn(client: Client, { settings, externalAccount }: OrderReques
   const contact = settings.email ? [`mailto:${settings.email}`] : undefined
   let known: Awaited<ReturnType<typeof api.createAccount>> | undefined
   if (settings.eab || (await http.getDirectory()).meta?.externalAccountRequired) {
-    // Some servers accept the key of an external account (§7.3.4) only once.
+    // An existing account is looked up first, because some servers accept the key of an external account (§7.3.4) only once.
     known = await api.createAccount({ onlyReturnExisting: true }).catch(unlessRefused)
     if (!known) http.externalAccountBinding = externalAccount()
   }
@@ -113,7 +113,7 @@ function unlessRefused(error: unknown): undefined {
   if (error instanceof CodedError) throw error
 }
 
-/** HTTP-01 needs no preparation: every proxy answers any token with the account's thumbprint. */
+/** Passes the host's challenge. Only DNS-01 needs preparation: every proxy answers any HTTP-01 token with the account's thumbprint. */
 async function authorize({ client, request, signal, pause }: Ordering, order: Order): Promise<void> {
   const { dnsHook } = request.settings
   const type = dnsHook ? 'dns-01' : 'http-01'

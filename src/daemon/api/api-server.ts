@@ -93,11 +93,10 @@ export class ApiServer {
   readonly #brokenExecs: BrokenExecs
   readonly #ownTasks: OwnTasks
   /**
-   * The socket that shows only this machine's containers. Error texts tell users to connect to it. If there are
-   * several, it is the last one.
+   * Address of the API socket that shows only this machine's containers, for error texts. With several such sockets, the last one is used.
    */
   #ownSocket = 'unix:///run/swarmd/swarmd.sock'
-  /** The TCP address for clients with certificates from the cluster's CA. If there are several, it is the last one. */
+  /** The TCP address for clients with certificates from the cluster's CA. With several such addresses, the last one is used. */
   #guarded: { readonly host: string; readonly port: number } | undefined
   readonly #origins = new WeakMap<object, Origin>()
 
@@ -238,7 +237,7 @@ export class ApiServer {
     }
   }
 
-  /** @returns the status of the response */
+  /** Passes on a request that takes over its connection (attach, exec), and returns the status of the response. */
   async #directRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
     if (isOwnPath(authorized.target.path)) throw pageNotFound()
     const version = acceptedMinor(authorized.target.minor, (await this.#engine.knownLimits()).newestMinor)

@@ -38,7 +38,7 @@ const LEADERLESS_RETRY_MS = 1_000
 const SLOW_MS = 300_000
 /** The schedule is checked at least this often, because the wall clock may be changed during a long wait. */
 const LOOK_AGAIN_MS = 3_600_000
-/** A backup whose time lies further in the future shows that the clock was wrong then, or is wrong now. */
+/** If a backup's timestamp is more than this in the future, the clock was wrong when the backup was written, or is wrong now. */
 const FUTURE_MS = 60_000
 
 interface BackupFile {
@@ -190,7 +190,7 @@ function surplus(
   return room > 0 ? earlier.filter((file) => file.wallMs <= wallMs + FUTURE_MS).slice(0, -room) : earlier
 }
 
-/** For example, swarm-20261222T160000Z-NODE.age. */
+/** The name of a backup's file, such as swarm-20261222T160000Z-NODE.age. */
 function fileName(wallMs: number, nodeId: string): string {
   const stamp = formatTime(wallMs).replace(/\.\d+/, '').replaceAll(/[-:]/g, '')
   return `swarm-${stamp}-${nodeId}.age`

@@ -13,7 +13,7 @@ import type { StoreView } from '../../manager/store/types.ts'
  */
 export async function sealedBackup(view: StoreView, recipient: string, clock: Clock): Promise<Buffer> {
   const state: BackupState = { index: view.index, objects: allObjects(view) }
-  // loaded only now, because most nodes never make a backup
+  // The encryption code is loaded only here, because most nodes never make a backup.
   const { sealInSlices } = await import('../../lib/crypto/age-file.ts')
   return await sealInSlices(await packBackup(state, clock), recipient, clock)
 }

@@ -43,7 +43,7 @@ export interface PressureLimit {
   readonly atMostBytes: number
 }
 
-/** Pressure ends when the free space is this many times the limit. */
+/** Disk pressure ends when the free space has risen to this many times the pressure limit. */
 const RELIEF = 1.5
 /** The free space is reported again only after it has changed by this share. */
 const NEWS_SHARE = 0.25
@@ -92,7 +92,7 @@ export function nextPressure(
 // ---- how often to measure ----
 
 const PAUSE_MS = { least: 2_000, most: 20_000 } as const
-/** 1 GB a second */
+/** The assumed speed of a program that fills a disk: 1 GB a second. */
 const FAST_WRITER_BYTES_PER_MS = 1e6
 
 /** The time until the disks are measured again: about as long as a fast writer would need to fill one of them almost to its limit. */

@@ -21,12 +21,12 @@ export interface DiskWatchOptions {
   readonly dataRoot: string
   /** disk space reserved for a manager; a size of 0 disables it, and the manager then never refuses writes */
   readonly reserve: ReserveFile
-  /** folders with the engine's images and containers; empty if they are unknown, or on another machine */
+  /** returns the folders with the engine's images and containers; an empty list if they are unknown, or on another machine */
   readonly engineFolders: () => Promise<readonly string[]>
   readonly pressureLimit: PressureLimit | undefined
   readonly clock: Clock
   readonly log: Log
-  /** default: the real disk */
+  /** measures the disk of a path; only tests replace it */
   readonly measure?: (path: string) => Promise<DiskSpace>
 }
 
@@ -45,10 +45,10 @@ async function measureDisk(path: string): Promise<DiskSpace> {
 export class DiskWatch {
   readonly #options: DiskWatchOptions
   readonly #listeners = new Set<(state: DiskState) => void>()
-  /** Creates and deletes the reserve one call at a time. */
+  /** Ensures that only one call at a time creates or deletes the reserve. */
   readonly #mutex = new Mutex()
   #state: DiskState = { spaces: [], pressure: [], manager: ROOM }
-  /** Whether this node is a manager with a reserve. */
+  /** Whether a reserve should exist: this node is a manager, and the reserve is not turned off. */
   #isWanted = false
   #isLow = false
   #stalledMs = Number.NEGATIVE_INFINITY

@@ -10,6 +10,7 @@ const CONTAINERD_CONFIG = '/etc/containerd/config.toml'
 const CONTAINERD_ROOT = '/var/lib/containerd'
 
 /**
+ * Asks the engine for these folders.
  * @returns an empty list if the engine does not name its data root
  * @throws {CodedError} ENGINE_UNREACHABLE
  */
@@ -18,7 +19,7 @@ export async function engineFolders(engine: Engine): Promise<readonly string[]> 
   return foldersOf(info, await readFile(CONTAINERD_CONFIG, 'utf8').catch(() => ''))
 }
 
-/** @param containerdConfig text of the machine's containerd configuration; '' if there is none */
+/** Derives the engine's folders from its `GET /info` and the text of containerd's configuration ('' if the machine has none). */
 export function foldersOf(info: JsonObject, containerdConfig: string): readonly string[] {
   const root = asText(info.DockerRootDir)
   if (root === '') return []

@@ -77,7 +77,7 @@ export class ReserveFile {
   }
 }
 
-/** Random bytes, because zeros take no space on a file system that compresses. */
+/** Returns pseudo-random bytes for the reserve, because zeros take no space on a file system that compresses. */
 function incompressible(bytes: number): Buffer {
   return createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(bytes))
 }

@@ -9,7 +9,7 @@ import { readJson } from '../json-file.ts'
 
 const FILE = 'unused-images.json'
 
-/** @param directory the folder with this node's state; it is deleted when the node leaves the cluster */
+/** Stores the file in `directory`, the folder with this node's state, so that it is deleted when the node leaves the cluster. */
 export function unusedImagesFile(directory: string): CleanUpOptions['memory'] {
   const path = join(directory, FILE)
   return {

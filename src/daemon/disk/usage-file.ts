@@ -6,7 +6,7 @@ import { unlessMissing } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import type { HistoryStorage } from '../../worker/usage/usage-monitor.ts'
 
-/** @param directory the folder with this node's state; it is deleted when the node leaves the cluster */
+/** Stores the file in `directory`, the folder with this node's state, so that it is deleted when the node leaves the cluster. */
 export function usageFile(directory: string): HistoryStorage {
   const path = join(directory, 'usage')
   return {

@@ -29,7 +29,7 @@ export function parseTarget(url: string): Target {
   return { minor: Number(major) === 1 ? Number(minor) : Number(major) * 1000, path, query, search }
 }
 
-/** `/v1.41`; '' for a request without a version */
+/** The start of a versioned path, such as `/v1.41`; '' for a request without a version. */
 export function versionPrefix(minor: number | undefined): string {
   return minor === undefined ? '' : `/v${versionText(minor)}`
 }
@@ -39,6 +39,7 @@ export function versionText(minor: number): string {
 }
 
 /**
+ * Chooses the API version of an answer.
  * @param minor the version in the request's path, if any
  * @param enginesMinor the newest version of this node's engine
  * @returns the minor version to answer in

@@ -68,7 +68,8 @@ export class Engine {
   }
 
   /**
-   * The client's methods throw the CodedErrors ENGINE_ERROR and ENGINE_UNREACHABLE (NODE_UNREACHABLE for another node).
+   * Returns a dockerode client for this engine. Its methods throw the CodedErrors ENGINE_ERROR and ENGINE_UNREACHABLE (NODE_UNREACHABLE for
+   * another node).
    * @param signal ends its requests; without it, an engine that hangs blocks the caller for ever
    * @param minor the API version; `newest` avoids asking the engine which versions it supports
    */
@@ -81,7 +82,8 @@ export class Engine {
   }
 
   request(options: RequestOptions): ClientRequest {
-    // A connection that breaks during the response also emits an error on the request, where the caller may no longer listen.
+    // Errors are swallowed here, because a connection that breaks during the response emits one on the request after the caller has stopped
+    // listening.
     return this.#open(options).on('error', () => {})
   }
 

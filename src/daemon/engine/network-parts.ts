@@ -26,8 +26,9 @@ const HIDDEN_IDS: ReadonlySet<string> = new Set([EGRESS_NETWORK_ID, PORTS_NETWOR
 const KNOWN_MAX = 10_000
 
 /**
+ * Finds out which cluster network one of the engine's networks stands for.
  * @param network from the engine's list of networks
- * @returns undefined if the network is not a part of a cluster network
+ * @returns undefined if it stands for none
  */
 export function networkPartOf(network: JsonObject): NetworkPart | undefined {
   const clusterId = asText(asObject(network.Labels)[NETWORK_ID_KEY])
@@ -85,7 +86,7 @@ export class NetworkParts {
     return (await this.#read()) ?? []
   }
 
-  /** Removes a part from the engine, which refuses while a running container uses it. */
+  /** Removes the engine's local network for a cluster network. The engine refuses this while a running container uses the network. */
   async remove({ engineId }: NetworkPart): Promise<void> {
     await this.#engine.docker().getNetwork(engineId).remove().catch(unlessRefused)
   }

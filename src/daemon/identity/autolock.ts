@@ -47,16 +47,16 @@ export class Autolock {
   }
 
   /**
-   * With a key: whether it is the only key that decrypts the two files. Without a key: whether both files are
-   * unencrypted.
+   * Whether the identity file and the file of record keys are encrypted with `unlockKey` and no other key; if `unlockKey` is undefined,
+   * whether both are unencrypted.
    */
   isSettled(unlockKey: Uint8Array | undefined): boolean {
     return this.#unlockKeys === (unlockKey ? 1 : 0) && sameKey(this.#options.identityFile.unlockKey, unlockKey)
   }
 
   /**
-   * With a key: encrypts both files with it. Without a key: writes both files unencrypted. Resolves when the files are
-   * safely on disk. Calling it again does no harm.
+   * Encrypts the identity file and the file of record keys with `unlockKey`, or writes both unencrypted if it is undefined. Resolves when
+   * the files are safely on disk. Calling it again does no harm.
    */
   settle(unlockKey: Uint8Array | undefined): Promise<void> {
     return this.#mutex.run(async () => {

@@ -26,7 +26,7 @@ export class ClearKeys {
     return this.#folders
   }
 
-  /** Call this after keys were set aside. */
+  /** Makes the next call of `folders` search the swarm directory again. Call this after keys were set aside. */
   searchAgain(): void {
     this.#folders = undefined
   }

@@ -1,5 +1,5 @@
 // A node and a manager whose clocks differ widely refuse each other's certificates, so no heartbeat can show the difference. The node then
-// tells the manager its time in a request of its own. It cannot verify that manager, so it sends nothing else and ignores the answer.
+// tells the manager its time in a request of its own. The node cannot verify that manager, so it sends nothing else and ignores the answer.
 
 import { CodedError } from '../../lib/errors.ts'
 import type { Dialer } from '../../lib/net/connection.ts'
@@ -37,7 +37,7 @@ export function reportingClock(dialer: Dialer, credentials: () => TlsCredentials
   }
 }
 
-/** The cluster's root must have signed the node's certificate, as for a renewal; only its validity dates are ignored. */
+/** Receives the time that nodes report. The cluster's root must have signed their certificates; only the validity dates are ignored. */
 export function serveClockReports(port: ControlPort, heard: (nodeId: string, wallMs: number) => void): void {
   port.onRequest(PATH, 'anyone', {
     request: (message, response, client) => {

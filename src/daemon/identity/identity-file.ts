@@ -103,8 +103,8 @@ export class IdentityFile implements MirroredFile {
   }
 
   /**
-   * With a key: encrypts the private key with it from now on. Without a key: stores the private key unencrypted.
-   * Resolves when the file is safely on disk.
+   * Encrypts the node's private key with `unlockKey` from now on, or stores it unencrypted if `unlockKey` is undefined. Resolves when the
+   * file is safely on disk.
    */
   seal(unlockKey: Uint8Array | undefined): Promise<void> {
     return this.#mutex.run(async () => {

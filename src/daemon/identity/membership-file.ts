@@ -29,7 +29,7 @@ export interface Membership {
   readonly joined: boolean
 }
 
-/** @param raftId the id of a manager that starts a new consensus group; '' on a node that joins a cluster */
+/** The membership of a new node. `raftId` is set for a manager that starts a new consensus group, and '' for a node that joins. */
 export function newMembership(
   addresses: NodeAddresses,
   managers: readonly ManagerAddress[],
@@ -46,7 +46,7 @@ export function newMembership(
 }
 
 /**
- * Creates an id for a node in the consensus group, a new one each time the node becomes a manager. The node no longer knows its earlier
+ * Creates an id for a node in the consensus group, a new one each time the node becomes a manager. A former manager has forgotten its
  * votes, so with its old id it could vote twice in a term.
  */
 export function newRaftId(nodeId: string, random: Random): string {

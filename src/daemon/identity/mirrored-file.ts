@@ -32,7 +32,7 @@ export async function writeMirrored(path: string, text: string, clock: Clock): P
   await writeAfter(last, path, text, clock)
 }
 
-/** @param last the highest serial number so far; 0: none */
+/** Writes the file and its copy with the next serial number. `last` is the highest one so far, or 0 if there is none. */
 async function writeAfter(last: number, path: string, text: string, clock: Clock): Promise<void> {
   // A new file starts with the current time as its serial number, so that it wins over a file of an earlier membership.
   const stored = withChecksum(text, last > 0 ? last + 1 : Math.floor(clock.wallMs()))
@@ -44,7 +44,8 @@ export async function removeMirrored(path: string): Promise<void> {
 }
 
 /**
- * Call this before the file is read or written. A full disk is an error only if the file itself, not its copy, needs repair.
+ * Repairs the file from its copy, or the copy from the file. Call this before the file is read or written. A full disk is an error only if
+ * the file itself, not its copy, needs repair.
  * @returns false, and changes nothing, if neither the file nor its copy is usable
  */
 export async function repairMirrored(file: MirroredFile, clock: Clock, log: Log): Promise<boolean> {

@@ -30,7 +30,7 @@ export function renewalTimeMs(certificate: NodeCertificate, random: Random): num
   return issuedMs + (expiresMs - issuedMs) * (0.5 + 0.3 * random.float())
 }
 
-/** The certificate's entry in the node's description. Empty unless 90 % of the certificate's lifetime has passed. */
+/** Returns the certificate's expiry time for the node's description, but only once 90 % of the certificate's lifetime has passed. */
 export function overdueCertificate(
   certificate: NodeCertificate,
   wallMs: number,
@@ -172,7 +172,7 @@ export class CertificateRenewer {
   }
 }
 
-/** At most a tenth of the certificate's life, so that short-lived certificates do not expire between two attempts. */
+/** The delay before the next renewal attempt: at most a tenth of the certificate's life, so that it does not expire during the wait. */
 function retryDelayMs(certificate: NodeCertificate, failures: number, wallMs: number): number {
   const tenthMs = Math.max((certificate.expiresMs - certificate.issuedMs) / 10, BACKOFF_MS.first)
   const mostMs = isValidAt(certificate, wallMs) ? BACKOFF_MS.most : BACKOFF_MS.invalid

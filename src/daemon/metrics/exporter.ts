@@ -1,5 +1,5 @@
-// Writes the metrics in Prometheus' text format. This file is imported only when metrics are needed, because it loads
-// prom-client.
+// Writes the metrics in Prometheus' text format. This file is imported only when metrics are needed, because prom-client takes time to
+// load.
 
 import { Gauge, type MetricType, Registry } from 'prom-client'
 import { inSlices, SLICE_MS, type Steps } from '../../lib/async/slices.ts'

@@ -31,7 +31,7 @@ export type Metric = Named &
     | {
         readonly kind: 'gauge' | 'counter'
         readonly labels?: readonly string[]
-        /** An empty array means that the metric does not apply to this node now. A metric that reads all tasks returns Steps. */
+        /** Reads the values; none if the metric does not apply to this node now. A slow metric returns Steps, so that it can pause. */
         readonly read: (scrape: Scrape) => readonly Reading[] | Steps<readonly Reading[]>
       }
     | { readonly kind: 'histogram'; readonly read: (scrape: Scrape) => Histogram | undefined }

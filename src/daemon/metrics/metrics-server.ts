@@ -30,7 +30,7 @@ export class MetricsServer {
   }
 
   /**
-   * @returns the port, which the system chooses if `port` is 0
+   * Opens the port and returns its number, which the system chooses if `port` is 0.
    * @throws {CodedError} ADDRESS_IN_USE
    */
   async listen(host: string, port: number): Promise<number> {
@@ -48,7 +48,7 @@ export class MetricsServer {
     try {
       if (request.method !== 'GET' && request.method !== 'HEAD') sendJson(response, 405, { message: 'only GET' })
       else if (path === '/metrics') await this.#metrics(response)
-      // An answer proves that the process lives and its event loop runs.
+      // /healthz always succeeds: any answer proves that the process lives and its event loop runs.
       else if (path === '/healthz') sendJson(response, 200, { status: 'ok' })
       else if (path === '/readyz') await this.#ready(response)
       else sendJson(response, 404, { message: 'page not found' })

@@ -15,7 +15,7 @@ import type { DiskState } from '../disk/disk-watch.ts'
 export interface MembershipFacts {
   readonly nodeId: string
   readonly clusterId: string
-  /** wall time */
+  /** when this node's certificate expires, in milliseconds since 1970 */
   readonly certificateExpiresMs: number
   /** whether this node is connected to the leader */
   readonly hasSession: boolean
@@ -51,13 +51,13 @@ export type Answering<T> =
   | { readonly kind: 'up'; readonly value: T }
   | { readonly kind: 'down'; readonly reason: string }
 
-/** All data, collected for one request. */
+/** All data that one request for metrics, readiness or a support bundle uses. */
 export interface Sample extends NodeFacts {
   readonly wallMs: number
   readonly engine: Answering<{ readonly version: string }>
   readonly dataPlane: Answering<DataPlaneStatistics>
-  /** the last measurement, a few seconds old */
+  /** the last measurement of the disks, a few seconds old */
   readonly disk: DiskState
-  /** the free and the total space; undefined if the disk does not answer in time */
+  /** the free and the total space of the data root's disk; undefined if the disk does not answer in time */
   readonly diskBytes: { readonly free: number; readonly size: number } | undefined
 }

@@ -33,7 +33,7 @@ export const PROBLEM_METRICS: readonly Metric[] = [
   },
 ]
 
-/** Two problems can have the same labels, and Prometheus refuses a series that comes twice. */
+/** Counts the problems for each set of labels, because two problems can have the same labels and Prometheus refuses duplicate series. */
 function* problems({ state, wallMs }: Scrape): Steps<readonly Reading[]> {
   if (state.kind !== 'manager') return []
   const found = yield* findProblems(state.view, problemFacts(state, wallMs))

@@ -12,14 +12,14 @@ import type { Answering, NodeFacts, Sample } from './node-facts.ts'
 export interface SamplerOptions {
   readonly facts: () => NodeFacts
   readonly engine: Engine
-  /** @throws {CodedError} if swarmd-net does not answer */
+  /** asks swarmd-net for its statistics, with the kernel's counters if `kernel` is set; throws if swarmd-net does not answer */
   readonly dataPlane: (kernel: boolean, signal: AbortSignal) => Promise<DataPlaneStatistics>
   /** Updates the usage counters that `facts` returns. If they lagged by a varying time, the rates computed from them would jump. */
   readonly refreshUsage?: () => Promise<void> | undefined
   readonly dataRoot: string
   readonly disk: () => DiskState
   readonly clock: Clock
-  /** default: 2 s */
+  /** time limit for each of the engine, swarmd-net and the disk; default: 2 s */
   readonly answerWithinMs?: number
 }
 
@@ -32,7 +32,7 @@ export class Sampler {
     this.#options = options
   }
 
-  /** @param counted whether to include the kernel's counters, which take some time to read */
+  /** Collects the data. With `counted`, it includes the kernel's counters, which take some time to read. */
   async take(counted: boolean): Promise<Sample> {
     const { facts, engine, dataPlane, dataRoot, clock } = this.#options
     const [engineAnswer, dataPlaneAnswer, disk] = await Promise.all([

@@ -9,7 +9,7 @@ import { isJob } from '../../manager/tasks/service-settings.ts'
 import { currentView, type Metric, type Reading, type Scrape } from './metric.ts'
 
 const LABELS = ['service', 'stack']
-/** Cached for each scrape, because two metrics need the counts, and counting reads every task. */
+/** The replica counts, cached for each scrape, because two metrics need them and counting reads every task. */
 const COUNTS = new WeakMap<Scrape, readonly ReplicaCount[]>()
 
 export const SERVICE_METRICS: readonly Metric[] = [
@@ -43,7 +43,7 @@ function replicas(which: 'desired' | 'running', help: string): Metric {
   }
 }
 
-/** Every service has this series from the start, at 0, because `increase` misses the first increment of a new series. */
+/** A counter that every service has from the start, at 0, because Prometheus' `increase` misses the first increment of a new series. */
 function failures(which: keyof Failures, name: string, help: string): Metric {
   return {
     kind: 'counter',

@@ -45,7 +45,7 @@ export function httpSender(clock: Clock): Sender {
     })
 }
 
-/** Stops reading as soon as the body can no longer be one of REFUSING_BODIES. */
+/** Returns the reason if the answer's body is one of REFUSING_BODIES. Stops reading as soon as the body cannot be one of them. */
 async function refusalIn(answer: IncomingMessage): Promise<string | undefined> {
   let body = ''
   try {
@@ -54,7 +54,7 @@ async function refusalIn(answer: IncomingMessage): Promise<string | undefined> {
       if (![...REFUSING_BODIES.keys()].some((known) => known.startsWith(body))) break
     }
   } catch {
-    // the status still counts, even if the rest of the answer is lost
+    // If the body is lost, the status alone decides.
   }
   return REFUSING_BODIES.get(body.trim())
 }

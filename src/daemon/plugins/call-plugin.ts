@@ -11,7 +11,7 @@ import type { PluginAddress } from './find-plugin.ts'
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json'
 const TIMEOUT_MS = 10_000
-/** About three times the largest valid answer: a secret of 500 KiB, which base64 makes a third larger. */
+/** Size limit of a plugin's answer: about three times the largest valid one, which is a secret of 500 KiB in base64. */
 const MAX_ANSWER_BYTES = 2 * 1024 * 1024
 const MAX_ERROR_CHARACTERS = 500
 

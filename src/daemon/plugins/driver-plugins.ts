@@ -1,5 +1,5 @@
-// Lists the volume and log drivers that plugins provide. The engine does not manage all plugins, and lists the others
-// only after a container has used them. So they are also found by their sockets and files.
+// Lists the volume and log drivers that plugins provide. The engine lists a plugin that it does not manage only after a container has used
+// it, so such plugins are found by their sockets and files.
 
 import type { Clock } from '../../lib/time/clock.ts'
 import type { EnginePlugin } from '../../worker/docker/describe-engine.ts'
@@ -30,7 +30,7 @@ export class DriverPlugins {
   readonly #engine: Engine
   readonly #clock: Clock
   readonly #places: PluginPlaces
-  /** The capabilities of plugins that have answered, by address. */
+  /** The capabilities of the plugins that have answered, by the plugin's address. */
   #answered: ReadonlyMap<string, readonly string[]> = new Map()
 
   constructor(options: { readonly engine: Engine; readonly clock: Clock; readonly places?: PluginPlaces }) {
@@ -39,7 +39,7 @@ export class DriverPlugins {
     this.#places = options.places ?? DOCKER_PLACES
   }
 
-  /** Never throws: a plugin that does not answer is left out. */
+  /** Lists the drivers of all plugins. Never throws: a plugin that does not answer is left out. */
   async list(): Promise<readonly EnginePlugin[]> {
     const [managed, local] = await Promise.all([this.#managed(), this.#local()])
     return [...managed, ...local]

@@ -27,7 +27,7 @@ export function redact(value: unknown): unknown {
   return redactWith(value, wordsOf(value))
 }
 
-/** Returns the values of all environment variables in the object, because error messages in the object may repeat them. */
+/** Returns the values of all environment variables in the object, so that they can be removed from error messages that repeat them. */
 function wordsOf(value: unknown): readonly string[] {
   if (Array.isArray(value)) return value.flatMap(wordsOf)
   if (typeof value !== 'object' || value === null) return []
@@ -77,7 +77,7 @@ export function scrub(text: string, words: readonly string[]): string {
   return clean
 }
 
-/** All secrets of the cluster, for texts that may contain any of them. Unordered, with duplicates. */
+/** Yields all secret values of the cluster, so that they can be removed from logs. They come in no order and may repeat. */
 export function* secretsOf(view: StoreView): Iterable<string> {
   for (const { spec } of view.list('secret')) yield* spellings(spec.Data ?? '')
   for (const { spec } of view.list('config')) yield* spellings(spec.Data ?? '')

@@ -62,7 +62,7 @@ const ENCODERS: {
   channel: undefined,
 }
 
-/** The compressed archive. bundle.json lists the parts that could not be collected. */
+/** Returns the bundle as a .tar.gz. The file bundle.json in it lists the parts that could not be collected. */
 export async function supportBundle(options: SupportBundleOptions): Promise<Buffer> {
   const sample = await options.sample()
   const bundle = new Bundle(options.clock)

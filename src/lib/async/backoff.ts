@@ -15,7 +15,7 @@ export function backoffMs({ first, max, growth = 2 }: Backoff, retries: number):
   return Math.min(max, first * growth ** retries)
 }
 
-/** Between 50% and 100% of the delay, so that clients that failed together do not retry together. */
+/** Returns a random delay between 50% and 100% of `delayMs`, so that clients that failed together do not retry together. */
 export function jitteredMs(delayMs: number, random: Random): number {
   return delayMs * (0.5 + random.float() / 2)
 }

@@ -46,13 +46,13 @@ export class SlicedQueue {
     return this.#jobs.size
   }
 
-  /** A job that is already queued keeps its position. No job runs in this turn of the event loop. */
+  /** Queues a job, which runs in a later turn of the event loop. A job that is already queued keeps its position. */
   add(job: () => void): void {
     this.#jobs.add(job)
     this.#timer ??= this.#clock.setTimer(0, () => this.#run())
   }
 
-  /** @returns whether the job was waiting */
+  /** Removes a job from the queue, and returns whether it was queued. */
   delete(job: () => void): boolean {
     return this.#jobs.delete(job)
   }

@@ -1,4 +1,4 @@
-// Groups an array's items in the order of their first appearance (Node.js 20 has no Map.groupBy).
+// Groups items by a key. The groups are in the order of their first items. (Node.js 20 has no Map.groupBy.)
 
 export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
   const groups = new Map<K, T[]>()

@@ -1,4 +1,4 @@
-// Lists which keys belong to an owner, for example a service's end points.
+// A map from an owner to a set of keys, for example from a service to its end points.
 
 export class SetMap {
   readonly #members = new Map<string, Set<string>>()

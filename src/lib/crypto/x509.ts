@@ -77,7 +77,7 @@ export function createKey(): string {
 
 const lastKey = new RecentMap<string, KeyObject>(1)
 
-/** Parsing a key takes ten times as long as a signature, and a CA signs with the same key for each joining node. */
+/** Parses a private key and caches the last one: parsing takes ten times as long as signing, and a CA always signs with one key. */
 function privateKeyOf(keyPem: string): KeyObject {
   const key = lastKey.get(keyPem) ?? createPrivateKey(keyPem)
   lastKey.set(keyPem, key)
@@ -244,7 +244,7 @@ export interface CertificateFields {
   readonly publicKey: Buffer
   readonly subjectKeyId: Buffer
   readonly authorityKeyId: Buffer | undefined
-  /** the content of the DER integer, with its leading zero */
+  /** the serial number as the content of its DER integer, including a leading zero byte */
   readonly serial: Buffer
   readonly der: Buffer
 }

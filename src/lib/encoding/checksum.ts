@@ -13,6 +13,7 @@ const IN_JSON = /^(\{) "check": "(\d{1,15})-([0-9a-f]{16})",/
 const IN_LINE = /^([^{\n][^\n]*):(\d{1,15})-([0-9a-f]{16})(?=\n|$)/
 
 /**
+ * Returns the text with its checksum embedded.
  * @param text a JSON object, or lines; trailing white space is ignored
  * @param serial a counter that identifies the newer of two versions of a file
  */

@@ -5,9 +5,9 @@ import { mkdir, open, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { errorCode } from '../errors.ts'
 
-/** Pipes, terminals and some file systems have nothing to sync. */
+/** Error codes with which pipes, terminals and some file systems refuse a sync. They are ignored, because there is nothing to sync. */
 const UNSYNCABLE: ReadonlySet<string | undefined> = new Set(['EINVAL', 'ENOTSUP', 'EROFS'])
-/** Windows cannot sync a folder, and a user may have write access to a folder without read access. */
+/** Error codes of a folder that cannot be opened for a sync: on Windows, or if the user may write to the folder but not read it. */
 const CLOSED_FOLDER: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EISDIR'])
 
 /**
@@ -33,7 +33,7 @@ export async function writeFileDurably(path: string, data: string | Uint8Array, 
   await syncFolder(dirname(path))
 }
 
-/** Overwrites without a rename, for a path from the user: it may be a link, a pipe or a device, which a rename would replace. */
+/** Overwrites a file without a rename. This is for a user's path, which may be a link, a pipe or a device that a rename would replace. */
 export async function writeInPlace(path: string, data: string | Uint8Array, mode: number): Promise<void> {
   const file = await open(path, 'w', mode)
   try {
@@ -48,7 +48,7 @@ export async function writeInPlace(path: string, data: string | Uint8Array, mode
   await syncFolder(dirname(path))
 }
 
-/** Call this after a file in the folder was created, renamed or removed. */
+/** Makes a folder's entries durable. Call this after a file in the folder was created, renamed or removed. */
 export async function syncFolder(path: string): Promise<void> {
   try {
     const folder = await open(path, 'r')

@@ -1,4 +1,5 @@
-// Moves damaged files out of the way, so that new ones can take their place. Nothing deletes them: they may be the last copy.
+// Moves damaged files out of the way, so that new ones can take their place. The damaged files are never deleted, because they may be the
+// last copy of their data.
 
 import { existsSync } from 'node:fs'
 import { mkdir, rename } from 'node:fs/promises'
@@ -7,8 +8,8 @@ import { syncFolder } from './durable-file.ts'
 import { namesIn } from './names-in.ts'
 
 /**
- * Moves those of `paths` that exist, in their order, into a new folder `damaged-TIME` beside the first. When the promise resolves, the move
- * survives a crash.
+ * Moves those of `paths` that exist, in their order, into a new folder `damaged-TIME` in their directory. When the promise resolves, the
+ * move survives a crash.
  * @param paths files or directories of one directory
  * @returns the folder; undefined if none of the paths exists
  */

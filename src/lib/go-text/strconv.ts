@@ -24,7 +24,7 @@ function parseInteger(text: string, func: string, base: 10 | 0): bigint {
     throw syntax()
   }
   if (base === 0 && /^0[0-9]/.test(digits)) throw syntax()
-  // Converting millions of digits would take seconds. No 64-bit integer has more than 64, even in binary.
+  // Converting millions of digits would take seconds. A number with more than 64 digits is too large in any base, so it is not converted.
   const value = digits.replace(/^(?:0[xbo])?0*/, '').length > 64 ? MAX_UINT64 + 1n : BigInt(digits)
   return sign === '-' ? -value : value
 }

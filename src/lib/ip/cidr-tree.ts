@@ -61,7 +61,7 @@ export class CidrTree<T> {
   }
 }
 
-/** The bits of the prefix. */
+/** The bits of the subnet's prefix as a text of 0s and 1s, which is the subnet's path in the trie. */
 function pathOf({ family, base, prefix }: Cidr): string {
   return base.toString(2).padStart(widthOf(family), '0').slice(0, prefix)
 }

@@ -7,7 +7,7 @@ import { CodedError } from '../errors.ts'
 export interface LevelVersion {
   readonly key: string
   readonly sequence: number
-  /** undefined if the key was deleted */
+  /** the key's value; undefined if this version deletes the key */
   readonly value: Uint8Array | undefined
 }
 

@@ -26,12 +26,13 @@ export async function checkLevelDirectory(directory: string, synced: SyncedPosit
       checkLevelTable(file.subarray(0, sizeBytes))
     })
   }
-  // The first manifest of a new directory names log 0, which never exists.
+  // Log number 0 is left out: the first manifest of a new directory names it, but it never exists.
   const needed = [firstLog, ...logs, synced?.log ?? 0].filter((number) => number > 0 && number >= firstLog)
   for (const number of new Set(needed)) {
     await examine(join(directory, levelName(number, 'log')), (file, refuse) => {
       const { wholeBytes, flaw } = readLevelLog(file)
-      // A hole is harmless only if the sync mark (level-mark.ts) shows that its writes were never synced.
+      // A hole (unwritten sectors in the log) is harmless only if the sync mark (level-mark.ts) shows that the writes in it were never
+      // synced.
       if (flaw === 'changed' || (flaw === 'hole' && !synced)) throw refuse(`is damaged after byte ${wholeBytes}`)
       if (number !== synced?.log) return
       if (wholeBytes < synced.sizeBytes)

@@ -46,7 +46,7 @@ type Records = Level<string, Uint8Array>
 
 const RETRY_MS = 500
 
-/** Checks the error's text, because LevelDB passes on the system's text without a code. */
+/** Whether the error means a full disk. This checks the error's text, because LevelDB passes on the system's text without a code. */
 export function isDiskFull(error: unknown): boolean {
   for (let at = error; at instanceof Error; at = at.cause) {
     if (/No space left on device|Disk quota exceeded|ENOSPC|EDQUOT/.test(at.message)) return true
@@ -59,7 +59,7 @@ export function levelPaths(directory: string): readonly string[] {
   return [directory, levelMarkPath(directory)]
 }
 
-/** Throws LevelDB's errors unchanged; callers translate them into their own error codes. */
+/** One LevelDB directory. Its methods throw LevelDB's errors unchanged; callers translate them into their own error codes. */
 export class LevelFile {
   readonly #options: LevelFileOptions
   readonly #mark: LevelMark
@@ -78,7 +78,7 @@ export class LevelFile {
   }
 
   /**
-   * If the disk is full and there is a policy for this, waits for free space.
+   * Opens the directory. If the disk is full and the option `fullDisk` is given, waits for free space.
    * @throws {CodedError} LEVEL_DAMAGED if a file is damaged or a synced write is lost; the directory is then unchanged
    */
   async open(): Promise<void> {
@@ -97,12 +97,12 @@ export class LevelFile {
     return this.#level.getSync(key)
   }
 
-  /** sorted by key */
+  /** Iterates over the records in the range, sorted by key. */
   records(range: { readonly gte?: string; readonly lt?: string } = {}): AsyncIterable<[string, Uint8Array]> {
     return this.#level.iterator(range)
   }
 
-  /** Writes take effect in the order of the calls. */
+  /** Writes the operations as one atomic batch. Batches take effect in the order of the calls. */
   write(operations: readonly LevelOperation[], options: LevelWriteOptions): Promise<void> {
     return this.#mutex.run(() => this.#write(operations, options))
   }
@@ -153,7 +153,7 @@ export class LevelFile {
       if (this.#failure !== undefined) throw this.#failure
       try {
         await this.#level.batch(batch, batchOptions(sync))
-        // Level neither writes nor syncs an empty batch.
+        // An empty batch does not advance the sync mark, because Level neither writes nor syncs such a batch.
         if (sync && batch.length > 0) this.#mark.advance()
         return
       } catch (error) {

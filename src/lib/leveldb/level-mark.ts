@@ -47,7 +47,7 @@ export class LevelMark {
     return text.slice(0, MARK_BYTES) === this.#encode(position) ? position : undefined
   }
 
-  /** Call this after a synced write, before the next write begins. Errors are ignored, because an older mark is still true. */
+  /** Moves the mark to the log's end. Call this after a synced write, before the next. Errors are ignored: an old mark does no harm. */
   advance(): void {
     const position = this.#endOfLog()
     if (!position) return
@@ -67,7 +67,7 @@ export class LevelMark {
     await file?.close()
   }
 
-  /** Synchronous, because the kernel answers from memory; the thread pool would delay each write by two turns of the event loop. */
+  /** Finds the log's end. Synchronous calls are used: the kernel answers from memory, and the thread pool would delay each write. */
   #endOfLog(): SyncedPosition | undefined {
     try {
       const log = levelNumbers(readdirSync(this.#directory), 'log').at(-1) ?? 0

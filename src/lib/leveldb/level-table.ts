@@ -46,7 +46,7 @@ function* listed(file: Buffer, list: Buffer): Iterable<Buffer> {
   for (const [, place] of entriesOf(list)) yield blockAt(file, new LevelBytes(place))
 }
 
-/** The block with its trailer. */
+/** Returns the block whose offset and size `place` holds, together with the block's trailer. */
 function blockAt(file: Buffer, place: LevelBytes): Buffer {
   const fields = new LevelBytes(file)
   fields.take(place.varint())

@@ -44,13 +44,13 @@ export interface Connection {
   destroy(): void
 }
 
-/** Requests a connection only if the other node is the leader. A follower refuses it, unless it runs an older version. */
+/** A dial option: connect only if the other node is the leader. A follower refuses such a connection, unless it runs an older version. */
 export interface LeaderOnly {
   /** A longer timeout that applies once the other machine has accepted the TCP connection, because a leader may queue its connections. */
   readonly timeoutMs: number
 }
 
-/** The server's decision whether to admit a `LeaderOnly` connection. */
+/** Decides on the server whether to admit a `LeaderOnly` connection, and calls `decided` with the result. */
 export type Gate = (decided: (isAdmitted: boolean) => void) => void
 
 /** Path prefix for a relayed connection. The manager that receives it forwards it to the manager whose node id follows. */

@@ -63,7 +63,7 @@ class End extends Duplex {
   }
 }
 
-/** Each direction can end separately. If one stream is destroyed, the other stream accepts further data and drops it. */
+/** Returns both ends of a connection. Each direction can end separately. If one end is destroyed, the other drops what is written to it. */
 export function duplexPair(): readonly [Duplex, Duplex] {
   const [one, other] = [new End(), new End()]
   one.join(other)

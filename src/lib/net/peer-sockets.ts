@@ -20,7 +20,7 @@ export interface PeerSockets {
 const HANDSHAKE_MS = 5_000
 const MAX_CONNECTIONS = 256
 
-/** @param host the address of this machine to listen on */
+/** Implements PeerSockets with TLS over TCP. `host` is the address of this machine to listen on. */
 export function tlsPeerSockets(host: string, credentials: () => TlsCredentials, clock: Clock): PeerSockets {
   return {
     listen: async (port, accept) => {

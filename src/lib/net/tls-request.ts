@@ -134,7 +134,7 @@ class TlsAgent extends Agent {
     this.#target = target
   }
 
-  /** node:http calls this and gets the socket from the callback. */
+  /** node:http calls this method for each new connection, and gets the socket through `done`. */
   override createConnection(_: unknown, done: (error: Error | null, socket?: Duplex) => void): undefined {
     connectTls({ ...this.#target, timeoutMs: CONNECT_TIMEOUT_MS }).then(
       ({ socket }) => done(null, socket),

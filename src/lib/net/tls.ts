@@ -15,7 +15,7 @@ import { issuerOf, nodeIdentity } from './x509-node.ts'
 export interface TlsCredentials {
   readonly clusterId: string
   readonly certPem: string
-  /** PKCS#8 */
+  /** the private key, PKCS#8 in PEM */
   readonly keyPem: string
   /** all roots that may have signed a peer's certificate; more than one during a root rotation */
   readonly rootsPem: readonly string[]
@@ -51,7 +51,7 @@ export interface ConnectOptions {
 
 export interface SecureSocket {
   readonly socket: TLSSocket
-  /** undefined only if the trust is `unverified` */
+  /** the server's identity; undefined only if the trust is `unverified` */
   readonly peer: PeerIdentity | undefined
 }
 
@@ -88,7 +88,8 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
       // `checkServer` checks the names in the certificate, and gives each error its own code.
       checkServerIdentity: () => undefined,
     })
-    // Stubbed, because Node.js would convert the whole chain for `checkServerIdentity`, which is a fifth of the handshake's cost.
+    // `getPeerCertificate` is stubbed, because Node.js would call it to convert the whole chain for `checkServerIdentity`. That conversion
+    // is a fifth of the handshake's cost.
     Object.assign(socket, { getPeerCertificate: () => ({}) })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS)
@@ -111,7 +112,8 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
       else timer = clock.setTimer(leftMs, giveUp)
     }
     let timer = clock.setTimer(timeoutMs, () => {
-      // Waits one more turn, because a busy process runs its timers before it reads data that has already arrived.
+      // The timeout takes effect one turn of the event loop later, because a busy process runs its timers before it reads data that has
+      // arrived.
       timer = clock.setTimer(0, waitInQueue)
     })
     signal?.addEventListener('abort', onAbort, { once: true })
@@ -169,7 +171,7 @@ function checkServer(
   return identity
 }
 
-/** @param unreachable whether the TCP connection itself could not be established */
+/** The error for a connection that has timed out. `unreachable` means that not even the TCP connection was established. */
 export function timedOut(address: string, unreachable = false): CodedError {
   return new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, {
     retryable: true,
@@ -288,13 +290,14 @@ export function createTlsServer(credentials: TlsCredentials, gate?: Gate): TlsSe
 
 export type Client =
   | { readonly kind: 'anonymous' }
-  /** `expired` also covers a certificate that is not valid yet because of a wrong clock. */
+  /** The reason `expired` is also used for a certificate that is not valid yet, which means that a clock is wrong. */
   | { readonly kind: 'untrusted'; readonly reason: 'expired' | 'untrusted'; readonly message: string }
   | { readonly kind: 'node'; readonly identity: PeerIdentity; readonly expiresMs: number }
 
 /**
- * Identifies a client whose certificate is valid except for its dates; returns undefined if it is not. The signature has to be
- * checked here, because TLS reports only one error, which is that of the date. The TLS handshake has proven that the client has the private key.
+ * Identifies a client whose certificate is valid except for its dates; returns undefined for any other client. The signature has to be
+ * checked here, because TLS reports only one error, which is that of the date. The TLS handshake has proven that the client has the private
+ * key.
  */
 export function expiredClientOf(
   socket: TLSSocket,

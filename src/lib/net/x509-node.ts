@@ -42,7 +42,7 @@ export function createRootCa(options: { readonly wallMs: number; readonly random
   return { certPem, keyPem }
 }
 
-/** A root is never renewed, so it must be valid even if it was created while the clock was wrong. */
+/** The validity of a new root certificate. It starts in 1970 and ends late, because the clock may be wrong and a root is never renewed. */
 export function rootValidity(wallMs: number): Validity {
   return { notBeforeMs: 0, notAfterMs: Math.max(wallMs, EARLIEST_MS) + ROOT_LIFE_MS }
 }
@@ -132,7 +132,7 @@ export function nodeIdentity(certificate: X509Certificate): PeerIdentity {
   return { nodeId, clusterId, role }
 }
 
-/** undefined unless the subject has the field exactly once. OpenSSL escapes line breaks and `+` in values, so no value can forge a field. */
+/** A field of the subject, if it occurs exactly once. OpenSSL escapes line breaks and `+` in values, so no value can forge a field. */
 function subjectField(certificate: X509Certificate, name: string): string | undefined {
   const subject: string | undefined = certificate.subject // undefined for an empty subject, despite the declared type
   const found = (subject ?? '').split(/\n| \+ /).filter((field) => field.startsWith(`${name}=`))

@@ -1,7 +1,7 @@
 // Node.js accepts one connection per turn of the event loop. A busy leader has long turns, so after an election most workers would time out
 // before it accepts them. So while connections arrive, zero-delay timers are postponed, which keeps the turns short.
 
-/** After this time the timers run once, so that a flood of connections cannot stop Raft. */
+/** Timers are postponed at most this long at a time, so that a flood of connections cannot stop Raft. */
 const LONGEST_WAIT_MS = 20
 
 let hasAccepted = false

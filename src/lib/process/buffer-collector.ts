@@ -16,7 +16,7 @@ export class BufferCollector {
   #bytes = 0
   #collect: Collect | undefined
 
-  /** Call this for buffers that will soon be garbage. */
+  /** Counts a buffer that will soon be garbage, and runs a minor collection after every COLLECT_EVERY_BYTES. */
   count(sizeBytes: number): void {
     this.#bytes += sizeBytes
     if (this.#bytes < COLLECT_EVERY_BYTES) return

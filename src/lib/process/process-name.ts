@@ -6,7 +6,7 @@ import { basename } from 'node:path'
 
 const NAME_FROM_NODE = 'MainThread'
 
-/** Avoids `process.title`, which would also overwrite the command line that distinguishes the processes of one program. */
+/** Sets this process's name. `process.title` would also overwrite the command line, which tells the processes of one program apart. */
 export function nameThisProcess(name: string): void {
   try {
     writeFileSync('/proc/self/comm', name)

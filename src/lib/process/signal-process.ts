@@ -1,6 +1,6 @@
 // Signals a process that may end by itself at any moment.
 
-/** @param pid negative for a process group */
+/** Sends the signal, and ignores errors. A negative `pid` means a process group. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)

@@ -16,6 +16,7 @@ export class SocketLock {
   }
 
   /**
+   * Takes the lock.
    * @param path path of the socket, with a leading zero byte if it is abstract
    * @param holder the name that `holderOf` returns to other processes
    * @returns undefined if another process has the lock

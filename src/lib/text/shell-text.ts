@@ -1,4 +1,4 @@
-// Commands that people copy into a shell.
+// Formats commands that people copy into a shell.
 
 /** The words of a command, quoted for a POSIX shell. */
 export function shellText(words: readonly string[]): string {

@@ -4,7 +4,7 @@ import { compareText } from './compare-text.ts'
 
 const MAX_EDITS = 2
 const MAX_SUGGESTIONS = 3
-/** Comparing takes quadratic time, and nobody types a longer name. */
+/** Longer words get no suggestions, because comparing takes quadratic time and nobody types such a name. */
 const MAX_LENGTH = 128
 
 /**

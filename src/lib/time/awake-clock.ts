@@ -1,5 +1,5 @@
 // A clock that stops while its process is stalled: under SIGSTOP, in swap, or in a paused virtual machine. A stalled process cannot receive
-// messages, so that time must not count towards its deadlines for others. The clock detects a stall when its own timer is late.
+// messages, so the stall must not count against the nodes that it waits for. The clock detects a stall when its own timer is late.
 
 import { type Clock, type Timer, untilMultipleMs } from './clock.ts'
 
@@ -10,11 +10,11 @@ export interface Stall {
 }
 
 /**
- * The interval between stall checks, which is also how much of a stall may go unnoticed. Managers decide whether nodes are down, so they
- * check often. In other processes, frequent checks would be most of the idle CPU use.
+ * The intervals between stall checks in milliseconds, which is also how much of a stall may go unnoticed. Managers decide whether nodes are
+ * down, so they check often. In other processes, frequent checks would be most of the idle CPU use.
  */
 export const LOOKS = { close: 500, relaxed: 2_000 } as const
-/** A check may be this late without counting as a stall, so that time still advances in a process that is always late. */
+/** A stall check may be this late without counting as a stall, so that time still advances in a process whose timers are always late. */
 const COUNTED_DELAY_MS = 250
 const LISTED_DELAY_MS = 500
 const MAX_LISTED_STALLS = 100
@@ -117,8 +117,8 @@ export class AwakeClock implements Clock {
 }
 
 /**
- * The underlying clock, which keeps running during stalls. Use it for limits that protect others from this process, such as a lease. Its
- * timers do not trigger stall checks, so it also suits periodic work for which firing right after a stall does no harm.
+ * The underlying clock, which keeps running during stalls. Use it for time limits that must also expire during a stall, such as a lease.
+ * Its timers do not trigger stall checks, so it also suits periodic work for which firing right after a stall does no harm.
  */
 export function realClock(clock: Clock): Clock {
   return clock instanceof AwakeClock ? clock.real : clock

@@ -20,7 +20,7 @@ export interface Clock {
   setTimer(delayMs: number, fire: () => void): Timer
 }
 
-/** With a longer delay, setTimeout would fire at once. */
+/** The longest delay that setTimeout supports; with a longer one, it would fire at once. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
 
 /** The machine's clock. With `unref`, its timers do not keep the process alive. */
@@ -77,7 +77,7 @@ export function sleep(clock: Clock, delayMs: number, ...signals: readonly (Abort
   })
 }
 
-/** A timer of Node.js may fire a little before its time. */
+/** How early a timer of Node.js may fire. */
 const EARLY_MS = 3
 
 /**

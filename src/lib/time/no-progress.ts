@@ -1,8 +1,9 @@
-// A fallback timeout for a waiting command when nothing changes any more. Waits with a known cause have shorter timeouts.
+// Notices that a command has waited for a long time without any change. This is the last resort: waits with a known cause have shorter
+// timeouts.
 
 import { formatDuration } from '../go-text/fmt.ts'
 
-/** The timeout. It is longer than the pull of a large image, during which the cluster shows no change. */
+/** How long a command waits without any change. This is longer than the pull of a large image, during which the cluster shows no change. */
 export const NO_PROGRESS_MS = 30 * 60_000
 
 export class NoProgressTimer {

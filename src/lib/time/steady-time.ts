@@ -26,7 +26,7 @@ export class SteadyTime {
     return Math.round(this.#sinceMs + this.#offsetMs)
   }
 
-  /** Whether the clock has been steady for long enough to trust that a timestamp is `ageMs` old, for example before a deletion. */
+  /** Whether the clock has run without a jump for long enough to trust that a timestamp is `ageMs` old, for example before a deletion. */
   provesAge(ageMs: number): boolean {
     return this.#look() - this.#sinceMs >= Math.min(ageMs, PROVEN_MS)
   }

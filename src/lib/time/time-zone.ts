@@ -1,7 +1,7 @@
 // Offsets of IANA time zones, from the data in Node.js.
 
 const MAX_CACHED = 1_000
-/** No zone changes its offset and changes it back within this time. */
+/** The step in which a change of a zone's offset is searched. No zone changes its offset and changes it back within this time. */
 const PROBE_MS = 7 * 86_400_000
 
 const formats = new Map<string, Intl.DateTimeFormat>()

@@ -6,7 +6,7 @@ import type { OwnData } from '../../../worker/tasks/own-data.ts'
 export interface RetirementAccess {
   leave(force: boolean): Promise<void>
   /**
-   * Asks the managers for this node's "holds": the volumes that still need the node.
+   * Asks the managers for this node's "holds": its volumes that services still need.
    * @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM
    */
   ownHolds(): Promise<readonly HoldJson[]>

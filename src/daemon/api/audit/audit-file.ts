@@ -1,5 +1,5 @@
-// Writes this node's audit log as JSON lines: on a manager every committed record, and on any node the records that the cluster does not
-// have. The last committed line in the file tells where to continue, so a crash can neither repeat nor skip a record.
+// Writes this node's audit log as JSON lines. A manager writes every record that is committed to the store; every node writes its own
+// records that were not committed. After a crash, writing continues from the file's last committed record, so none is repeated or skipped.
 
 import { type AuditLine, type IdentifiedRecord, lineOf } from '../../../api/audit.ts'
 import type { Audit, Cluster } from '../../../api/objects.ts'
@@ -38,7 +38,7 @@ const FILES = 5
 /** Records are batched for this long, so that a high rate of records does not cause as many system calls. */
 const GATHER_MS = 1_000
 const RETRY_MS = 5_000
-/** Limit of each queue. Committed records beyond it are read from the store again later; uncommitted ones are lost. */
+/** Size limit of each of the two queues. Further committed records are read from the store later; uncommitted ones are lost. */
 const MAX_WAITING = 20_000
 const LINES_PER_WRITE = 2_000
 const COMMITTED_LINE = '{"Cluster":"'
@@ -68,7 +68,7 @@ export class AuditFile {
     this.#log = options.log
   }
 
-  /** @param source undefined while this node is not a manager */
+  /** Writes the committed records of `source` from now on. Pass undefined while this node is not a manager. */
   follow(source: AuditSource | undefined): void {
     if (source?.view === this.#source?.view) return
     this.#source?.stop()

@@ -56,7 +56,7 @@ export class Recorder {
     void this.#drain()
   }
 
-  /** @param id The cluster keeps only the first record with this id. */
+  /** Queues a record. If several records have the same `id`, the cluster keeps only the first. */
   add(record: AuditRecord, id: string = this.#options.random.id()): void {
     if (!this.#folding.absorbs(record)) this.#keep(this.#stored(record, id))
     if (this.#folding.isEmpty || this.#closing.signal.aborted) return
@@ -69,7 +69,7 @@ export class Recorder {
   }
 
   /**
-   * Resolves when a quorum has the record.
+   * Commits the record at once, and resolves when a quorum of managers has it.
    * @throws {CodedError} UNAVAILABLE
    */
   async commit(record: AuditRecord, id: string): Promise<void> {
@@ -120,7 +120,7 @@ export class Recorder {
     return hasFeature(cluster, 'rbac') ? cluster?.id : undefined
   }
 
-  /** Never rejects. Records stay queued while this node is no manager, because `swarm init --force-new-cluster` can make it one again. */
+  /** Commits the queued records; never rejects. On a non-manager they stay queued, as `--force-new-cluster` may make it a manager. */
   async #drain(): Promise<void> {
     if (this.#isDraining) return
     this.#isDraining = true

@@ -14,7 +14,7 @@ export interface RotatedFileOptions {
 
 const NEWLINE = 0x0a
 
-/** Calls must not overlap. */
+/** One log file and its rotated predecessors. The caller must await each call before it makes the next one. */
 export class RotatedFile {
   readonly #options: RotatedFileOptions
   /** Whether the file may end in half a line, which a crash or a full disk can leave. */
@@ -25,7 +25,7 @@ export class RotatedFile {
   }
 
   /**
-   * Opens the file each time, so that other programs may move or delete it.
+   * Appends the lines. The file is opened for each call, so that other programs may move or delete it.
    * @throws the file system's errors; the file may then have some of the lines
    */
   async append(lines: string): Promise<void> {

@@ -100,7 +100,7 @@ export class AccessGuard implements ConnectionGuard {
         key: this.#keyPem,
         ca: [...rootsPem],
         requestCert: this.#options.verify,
-        // A client without a valid certificate is refused with an HTTP response that says why: see `admit`.
+        // The TLS handshake accepts any client, so that `admit` can refuse an invalid certificate with an HTTP response that says why.
         rejectUnauthorized: false,
         // Without session tickets, clients cannot resume a TLS session: that would skip the check of their certificate.
         secureOptions: constants.SSL_OP_NO_TICKET,
@@ -110,7 +110,7 @@ export class AccessGuard implements ConnectionGuard {
     return this.#credentials.options
   }
 
-  /** @throws {CodedError} FORBIDDEN with the reason */
+  /** Checks a client's certificate and returns the client's identity. Throws FORBIDDEN with the reason if the client is refused. */
   async admit(socket: TLSSocket): Promise<Identity> {
     const { verify, cluster, clock, log } = this.#options
     if (!verify) return ANONYMOUS
@@ -235,7 +235,7 @@ export class AccessGuard implements ConnectionGuard {
   }
 }
 
-/** The host names and addresses in this manager's server certificate: its own, and those in the contexts of users. */
+/** The host names and addresses for this manager's server certificate: this machine's own, and those that users' contexts connect to. */
 function hostsOf(view: StoreView): readonly string[] {
   const own = machineAddresses().map(({ address }) => address)
   const all = ['localhost', hostname(), ...own, ...contextHosts(allUsers(view))]

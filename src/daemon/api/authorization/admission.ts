@@ -12,8 +12,8 @@ type Request = IncomingRequest & NamedRequest
 const NO_STACKS: Rights = { role: 'viewer', stacks: [] }
 
 /**
- * Whether the request needs no role check. Callers with a machine identity are always admins, and a request through a tunnel has been
- * authorized by the manager that opened the tunnel.
+ * Whether the request needs no role check. A caller that is no user or service (`machine`) is always an admin, and a request through a
+ * tunnel has been authorized by the manager that opened the tunnel.
  */
 export function isBeyondRoles({ caller, via }: IncomingRequest): boolean {
   return via === 'tunnel' || (caller.identity.kind === 'machine' && caller.as === undefined)
@@ -37,7 +37,7 @@ export function rightsFor(request: Request, state: ClusterState, wallMs: number)
   return rightsOf(requireManager(state).view, caller, wallMs)
 }
 
-/** @throws {CodedError} FORBIDDEN */
+/** Throws FORBIDDEN if the caller of an open request no longer has the rights with which the request was admitted. */
 export function requireKept({ name }: NamedRequest, before: Rights, now: Rights): void {
   // An event stream shows only the stacks that its caller had at the start, so the client must also reconnect after gaining a stack.
   if (covers(now, before) && (name.object !== 'event' || covers(before, now))) return

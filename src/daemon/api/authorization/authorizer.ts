@@ -39,7 +39,7 @@ export class Authorizer {
 
   /**
    * Looks up the request in the request table, checks its caller's role, and calls `serve`.
-   * @param serve resolves with the status of the response: when that has ended, or when the connection has become a raw stream
+   * @param serve resolves with the status of the response: when the response has ended, or when the connection has become a raw stream
    * @param options.isRaw the request lasts as long as its connection
    * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, TOO_MANY_REQUESTS, and the errors of `serve`
    */
@@ -108,7 +108,7 @@ export class Authorizer {
     return authorized
   }
 
-  /** Called exactly once for each request. */
+  /** Records and logs the outcome of a request. Called exactly once for each request. */
   #ended({ method, target, caller, trail }: Entered, outcome: Outcome): void {
     trail.end(outcome)
     if (outcome.kind === 'answered') return

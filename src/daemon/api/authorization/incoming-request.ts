@@ -10,7 +10,7 @@ import { decodePart } from '../http/router.ts'
 const MAX_NAME_CHARACTERS = 256
 const VIEW_HEADER = 'x-swarmd-view'
 
-/** These headers are for this authorizer alone, and must not be passed on. */
+/** Headers that only this node's authorizer reads. They are removed before a request is passed on. */
 export const AUTHORIZER_HEADERS: readonly string[] = [CALLER_HEADER, AS_HEADER, VIEW_HEADER]
 
 /** @throws {CodedError} FORBIDDEN */
@@ -21,7 +21,7 @@ export function incomingRequestOf(
 ): IncomingRequest {
   const { connection, caller, via } = origin
   const as = header(AS_HEADER)
-  // A manager that supports `--as` passes the user on in CALLER_HEADER. So AS_HEADER from another manager means that it is too old.
+  // A manager that supports `--as` passes the user on in CALLER_HEADER. So a manager that sends AS_HEADER is too old for `--as`.
   if (as !== undefined && via !== 'client') throw forbidden('as', 'the manager that you asked is too old for --as')
   const named = via === 'client' ? undefined : header(CALLER_HEADER)
   return {

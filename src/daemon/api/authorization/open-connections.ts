@@ -28,7 +28,7 @@ export class OpenConnections {
   /** Counts the connection until it closes, or refuses it and returns false. */
   admit({ connection, caller }: Origin): boolean {
     if (caller.identity.kind === 'machine') return true
-    // The connection may have closed while its certificate was checked. Its `close` event would then never reach this code.
+    // The connection may have closed while its certificate was checked. It is then not counted, because no `close` event would uncount it.
     if (connection.destroyed) return false
     const holder = holderOf(caller)
     if ((this.#counts.get(holder) ?? 0) >= LIMITS.userConnections && !this.#isAdmin(caller)) {

@@ -41,14 +41,14 @@ export function requestText({ method, target: { path, search, query } }: Incomin
   return `${method} ${path}${kept.length > 0 ? `?${parameters.join('&')}` : ''}`
 }
 
-/** The object as the client has named it. */
+/** The object of a request for its audit record, under the name that the client has used. */
 export function namedObjects({ name, id, target }: IncomingRequest & NamedRequest): readonly AuditedObject[] {
   if (name.object !== 'machine') return [{ Kind: name.object, Name: id || undefined }]
   const [, Kind, Name] = ENGINE_OBJECT.exec(target.path) ?? []
   return Kind === undefined ? [] : [{ Kind, Name }]
 }
 
-/** A client may send a whole command line, or `NAME=value`, in place of the program's name. */
+/** The program in a request that creates an exec. Only its first word counts, as clients may send a command line or `NAME=value`. */
 export function programOf(body: unknown): string | undefined {
   // The engine ignores the case of a field's name, and takes the last of several.
   const command = isRecord(body)

@@ -20,7 +20,7 @@ export class RequestTable {
     this.#router = new Router(routes)
   }
 
-  /** @param path without version and query, still percent-encoded */
+  /** Finds the request's row in the table. `path` has no version and no query, and is still percent-encoded. */
   find(method: string, path: string): NamedRequest {
     const match = this.#router.match(method, path)
     if (match) return { name: match.route, id: match.id, route: match.route }

@@ -44,7 +44,7 @@ export class Trail {
     this.#startMs = options.clock.wallMs()
   }
 
-  /** @param id must be the same in every attempt on every manager, so that a retry of a completed request adds no second record */
+  /** Sets the id of the audit record. Every attempt on every manager must use the same id, so that a retry adds no second record. */
   identify(id: string): void {
     this.#id = id
   }
@@ -77,7 +77,7 @@ export class Trail {
     this.#note = ` ${word}`
   }
 
-  /** @param body the parsed body of a request that creates an exec */
+  /** Adds the program of an exec to the record. `body` is the parsed body of the request that creates the exec. */
   runs(body: unknown): void {
     this.#program = programOf(body)
   }

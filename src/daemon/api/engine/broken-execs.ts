@@ -1,5 +1,5 @@
-// The raw stream of an exec cannot report that it broke. The docker CLI then asks for the exit code, and would take a command that is still
-// running for one that exited with 0. So the request for the exit code fails if the exec's output was cut off.
+// Makes `docker exec` fail if its output was cut off. The raw stream of an exec cannot report that it broke. The docker CLI then asks for
+// the exit code, and would read a command that still runs as one that exited with 0. So swarmd fails that request.
 
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -27,7 +27,7 @@ export class BrokenExecs {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
   }
 
-  /** Call this with each request that takes over its connection. */
+  /** Notes if an exec's stream breaks. Call this with each request that takes over its connection. */
   watch({ name, id }: AuthorizedRequest, client: Duplex): void {
     if (name.path !== '/exec/{id}/start') return
     client.on('error', (error) => {
@@ -42,12 +42,12 @@ export class BrokenExecs {
     })
   }
 
-  /** Call this before swarmd drops its connections. */
+  /** Call this before swarmd drops its connections, so that the files of the open execs stay for the next start. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Throws only once for each exec, so that a client can still wait for the command to end. @throws {CodedError} OUTPUT_LOST */
+  /** Throws OUTPUT_LOST if the request asks for a broken exec's exit code. Only the first such request fails, so clients can wait on. */
   refuseExitCode({ name, id }: AuthorizedRequest): void {
     if (name.path !== '/exec/{id}/json' || !this.#broken.get(id)) return
     this.#broken.set(id, false)

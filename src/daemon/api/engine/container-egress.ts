@@ -33,7 +33,7 @@ export function publishesOnHost(host: JsonObject): boolean {
 
 export class ContainerEgress {
   readonly #server: ServerContext<NetworkAccess>
-  /** The last change of each container, by container id. The next change waits for it. */
+  /** The latest connect or disconnect of each container, by container id. The container's next change waits for this promise. */
   readonly #turns = new Map<string, Promise<unknown>>()
 
   constructor(server: ServerContext<NetworkAccess>) {
@@ -41,7 +41,7 @@ export class ContainerEgress {
   }
 
   /**
-   * Call this when a container has joined or left a network.
+   * Connects the container to the egress network, or disconnects it, as needed. Call this when it has joined or left another network.
    * @param joined the network that it has joined, whose record may not have reached this node yet
    * @returns the engine's refusal, if there is one
    */

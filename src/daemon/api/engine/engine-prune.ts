@@ -1,4 +1,4 @@
-// Prunes the engine's own networks, and spares this node's parts of cluster networks.
+// Prunes the engine's own networks, but not the local networks that the engine has for cluster networks.
 
 import { parseTime } from '../../../lib/time/clock.ts'
 import { hasLabels, parseFilters } from '../../../manager/control/filters.ts'
@@ -10,8 +10,9 @@ import type { ServerContext } from '../server-context.ts'
 import { parsePruneTime } from './prune-time.ts'
 
 /**
- * The engine spares only networks that have all labels in `label!`, so swarmd cannot add its own label to the user's filter. If the user
- * gives that filter, the engine only validates the request, and swarmd removes the networks one by one.
+ * Sends the prune request with a `label!` filter that spares swarmd's networks. The engine spares only networks that have all labels in
+ * `label!`, so swarmd cannot add its own label to the user's filter. If the user gives that filter, the engine only validates the request,
+ * and swarmd removes the networks one by one.
  */
 export async function pruneEngineNetworks({ engine, clock }: ServerContext, call: Call): Promise<EngineAnswer> {
   const filters = parseFilters(parameter(call, 'filters'))

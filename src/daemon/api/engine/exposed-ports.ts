@@ -17,7 +17,7 @@ function portOf(key: string): { readonly port: number; readonly protocol: string
 
 export class ExposedPorts {
   readonly #engine: Engine
-  /** Cache of exposed ports, by the API path that returns them. They never change after an image or container was created. */
+  /** Cache of exposed ports, by the id of the image or container. The ports never change after an image or container was created. */
   readonly #known = new Map<string, readonly string[]>()
 
   constructor(engine: Engine) {

@@ -45,7 +45,7 @@ export class FailedLookUps {
     sendText({ response }, status, 'application/json', body)
   }
 
-  /** Marks a write that follows a failed look-up, for `failedLookUp`. */
+  /** If the connection's last digest look-up has failed, adds that failure to a POST's headers, where `failedLookUp` reads it. */
   mark(request: IncomingMessage): void {
     const failure = request.method === 'POST' && this.#failures.get(request.socket)
     if (!failure) return

@@ -19,8 +19,8 @@ const IMAGES_LOOKED_AT = 200
 const MAX_ANSWER_BYTES = 1024 * 1024
 
 /**
- * The engine's newest images that are known to have all their layers.
- * @param prefix only images with a name that begins like this
+ * Yields those of the engine's newest images that are known to have all their layers.
+ * @param prefix only images with a name that begins like this are included
  */
 export async function* completeImages(engine: Engine, prefix = ''): AsyncIterable<EngineImage> {
   // containerd's store loads an image even if layers are missing, so an image counts only if the engine reports it as complete.
@@ -61,6 +61,7 @@ export async function saveImage(engine: Engine, name: string): Promise<Readable>
 }
 
 /**
+ * Loads an archive into the engine, like `docker load`.
  * @returns names and ids of the loaded images
  * @throws {CodedError} NOT_LOADED
  */
@@ -77,7 +78,8 @@ export async function loadImage(engine: Engine, archive: Readable): Promise<read
     (error: unknown) => sent.then(() => Promise.reject(error)),
   )
   try {
-    // Both are awaited together, because after a failure the engine (or another node's swarmd) answers without reading the whole archive.
+    // The upload and the answer are awaited together, because after a failure the engine (or another node's swarmd) answers without reading
+    // the whole archive.
     const [names] = await Promise.all([loaded, sent])
     return names
   } catch (error) {

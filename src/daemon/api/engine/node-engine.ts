@@ -1,5 +1,5 @@
-// Access to another node's engine, for transfers without a time limit. They end when the node counts as down, because a machine that loses
-// power does not close its connections.
+// Connects to another node's engine, for transfers without a time limit. A transfer is aborted when the node counts as down, because a
+// machine that loses power does not close its connections.
 
 import type { Duplex } from 'node:stream'
 import type { Node } from '../../../api/objects.ts'
@@ -12,7 +12,7 @@ export interface NodeEngineOptions {
   readonly view: StoreView
   readonly dial: () => Promise<Duplex>
   readonly clock: Clock
-  /** ends all requests */
+  /** aborts all requests to the engine */
   readonly signal: AbortSignal
 }
 

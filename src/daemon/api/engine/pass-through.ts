@@ -1,5 +1,5 @@
 // Passes a request that does not concern the cluster to an engine, in an API version that the engine supports. Requests and responses are
-// streamed. pass-raw.ts has those that take over their connection.
+// streamed. Requests that take over their connection are in pass-raw.ts.
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -46,7 +46,7 @@ export async function passThrough(
   await relay(engine, { method, url, headers, body: whole ?? request }, response)
 }
 
-/** As `passThrough`, for a request that swarmd has built. */
+/** Like `passThrough`, for a request that swarmd has built itself. */
 export async function relay(
   engine: Engine,
   { method, url, headers, body }: EngineRequest,

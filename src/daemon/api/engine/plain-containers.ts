@@ -108,9 +108,9 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
     const [anyPart = ''] = settings.keys()
     const modePart = [...settings.keys()].find((part) => grantedAs(granted, part)?.term === mode)
     const first = modePart ?? (settings.has(mode) ? mode : anyPart)
-    // swarmd's name server is put into the container's `Dns` list only if the container's first queries need it. The list can never change,
-    // and that server is unreachable once the container has left the cluster's networks. After it come the user's servers or, if there are
-    // none, the engine's default servers.
+    // swarmd's name server goes into the container's `Dns` list only if the container's first queries need it, because the list can never
+    // change and that server is unreachable outside the cluster's networks. The user's servers follow it in the list, or else the engine's
+    // defaults.
     const needsOurs = own.length === 0 && (await server.engine.limits()).newestMinor < WAITS_FOR_RESOLVER_MINOR
     const users = asList(host.Dns)
     const later = needsOurs && users.length === 0 ? asSpares(await spares.current()) : users
@@ -160,7 +160,7 @@ async function connect(server: Server, egress: ContainerEgress, call: Call): Pro
   else await passThrough(server.engine, call.request, call.response, call.body)
 }
 
-/** If a container has left all networks, the engine starts it on the network that it was created with, where it needs an address again. */
+/** Starts a container. If it has left all networks, the engine uses the one it was created with, so it first gets an address there. */
 async function start(server: Server, egress: ContainerEgress, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
   const container = attachments && (await inspectContainer(server, call.id))
@@ -204,8 +204,8 @@ async function connectToCluster(
   if (attachments === undefined || first === undefined) return undefined
   let answer: EngineAnswer | undefined
   await withAttachments(attachments, granted, async () => {
-    // `bridge` is a placeholder for the container's existing networks. It keeps `hold` from adding the egress network, because
-    // ContainerEgress decides whether the container needs that.
+    // `bridge` is a placeholder for the container's existing networks. It keeps `hold` from adding the egress network, which is left to
+    // ContainerEgress.
     const own = ['bridge']
     const networks = await attachments.hold(holderOf(granted), networkNeedsOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
@@ -309,7 +309,7 @@ async function attachAll(
       const settings = asObject(endpoints[term])
       const { IPv4Address, IPv6Address } = asObject(settings.IPAMConfig)
       const addresses = [asText(IPv4Address), asText(IPv6Address)].filter((address) => address !== '')
-      // the container that had the address may have been removed a moment ago
+      // The container that last had the requested address may have just been removed, so unused attachments are released first.
       if (addresses.length > 0) await attachments.tidy()
       const named = [...asList(settings.Aliases).map(asText), hostname]
       const aliases = [...new Set(named)].filter((alias) => alias !== '' && alias !== containerName)
@@ -326,7 +326,7 @@ async function attachAll(
   }
 }
 
-/** Releases the attachments unless `work` returns true, which means that the container now uses them. */
+/** Runs `work`, then releases the attachments, unless `work` returns true to say that the container now uses them. */
 async function withAttachments(
   attachments: AttachmentAccess,
   granted: readonly Granted[],
@@ -383,7 +383,7 @@ function userSettings(granted: readonly Granted[], endpoints: JsonObject, networ
 
 /**
  * Finds the attachment to a network.
- * @param part the engine's name of this node's part of the network
+ * @param part the name of the engine's local network for the cluster network
  */
 function grantedAs(granted: readonly Granted[], part: string): Granted | undefined {
   return granted.find(({ attached: { network } }) => network.spec.Name === clusterNameOf(part, network.id))

@@ -23,7 +23,7 @@ export class SpareNameServers {
     this.#server = server
   }
 
-  /** Omits loopback addresses, which would point to the container itself. */
+  /** Returns the name servers without loopback addresses, which would point to the container itself. */
   async current(): Promise<readonly string[]> {
     const { engine, clock } = this.#server
     if (this.#known && clock.nowMs() - this.#known.readMs < FRESH_MS) return this.#known.servers

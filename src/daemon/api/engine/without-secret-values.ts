@@ -3,7 +3,10 @@ import { SecretMask } from '../../../lib/text/secret-mask.ts'
 import { HIDDEN } from '../../../manager/rbac/hidden-values.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
-/** Hides the variables that hold secrets, and their values in the output of health checks, from admins too. @returns the same object if the container has none */
+/**
+ * Hides the variables that hold secrets in an inspected container, and their values in the output of health checks, from admins too.
+ * @returns the same object if the container has no such variables
+ */
 export function withoutSecretValues(container: JsonObject): JsonObject {
   const config = asObject(container.Config)
   const listed = asText(asObject(config.Labels)[SECRET_VARIABLES_LABEL])

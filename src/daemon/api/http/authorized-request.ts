@@ -14,7 +14,7 @@ export interface AuthorizedRequest extends IncomingRequest, NamedRequest {
   readonly rights: Rights
   /** This node's state as the caller may see and change it. It may change at any time, so read it again after each `await`. */
   readonly state: () => ClusterState
-  /** Throws if the caller has since lost one of these rights. Call it after any wait whose length the client controls. */
+  /** Throws if the caller has since lost one of the rights in `rights`. Call it after any wait whose length the client controls. */
   readonly confirm: () => void
   /** Runs `check` now, and again in each `confirm` while the request is open. The request ends when `check` throws. */
   readonly require: (check: () => void) => void
@@ -40,7 +40,7 @@ export interface NamedRequest {
   readonly route: Route | undefined
 }
 
-/** What is known of a connection from the moment it is accepted. */
+/** What the API server knows about a connection before its first request. */
 export interface Origin {
   readonly connection: Duplex
   readonly caller: Caller

@@ -75,8 +75,8 @@ export class Call implements Target {
   }
 
   /**
-   * Aborts when the client goes away. Created on first use, because creating a signal is slow and most writes never use it. An object
-   * literal must not have this getter: V8 would keep each request alive until its next full garbage collection.
+   * Aborts when the client goes away. Created on first use, because creating a signal is slow and most writes never use it. Call is a class
+   * because of this getter: in an object literal, V8 would keep each request alive until its next full garbage collection.
    */
   get signal(): AbortSignal {
     this.#signal ??= clientGone(this.response)
@@ -128,7 +128,7 @@ export function readBody(request: IncomingMessage, maxBytes = MAX_BODY_BYTES): P
   if ((headers['content-length'] ?? '0') === '0' && headers['transfer-encoding'] === undefined) {
     return Promise.resolve(NO_BODY)
   }
-  // Events instead of `for await`: iterating over a request takes three times as long, and most bodies are one chunk.
+  // The body is read by events, because `for await` over a request takes three times as long, and most bodies are one chunk.
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
     let size = 0
@@ -190,7 +190,7 @@ export function booleanParameter(call: Call, name: string): boolean {
   throw refusal(`invalid value for ${name}: ${value}${detail}`)
 }
 
-/** @param what Docker's name of the object, for example "service" */
+/** Reads `?version=`, the version of the object to change. `what` is Docker's name of the object, for example "service". */
 export function versionParameter(call: Call, what: string): number {
   const value = parameter(call, 'version')
   const isNumber = /^\d+$/.test(value)

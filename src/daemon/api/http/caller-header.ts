@@ -1,5 +1,5 @@
-// Carries a caller from one swarmd to the next. Only managers can forward requests and open tunnels, so the header is trusted only on those
-// connections. The API server removes it from every request that arrives.
+// The header in which one swarmd tells another who has sent a request. Only managers can forward requests and open tunnels, so the header
+// is trusted only on those connections. The API server removes it from every request that arrives.
 
 import type { Caller, Identity } from '../../../api/rbac/caller.ts'
 import { CodedError } from '../../../lib/errors.ts'

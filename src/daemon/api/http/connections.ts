@@ -32,7 +32,7 @@ export type ListenAddress = { readonly clusterView?: boolean } & (
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number; readonly tls?: TlsOptions | ConnectionGuard }
 )
 
-/** A client of a TCP port that asks for no certificate. */
+/** The identity of a client on a TCP port that asks for no certificate. */
 export const ANONYMOUS: Identity = { kind: 'machine', name: 'anonymous' }
 
 const DEFAULT_TCP_PORT = 2375
@@ -92,7 +92,7 @@ export class Listeners {
         : 'admit' in tls
           ? guardedServer(options, tls, accept, this.#refused)
           : createTlsServer({ ...options, ...tls }, accept)
-    // `close` must also end connections that are refused or never finish their handshake.
+    // Every socket is tracked from the start, because `close` must also end those that are refused or never finish their handshake.
     server.on('connection', (socket: Socket) => {
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
@@ -135,7 +135,7 @@ export class Listeners {
   }
 }
 
-/** Every client of these sockets is an admin. With TLS from certificate files, the client's certificate only supplies a name. */
+/** The identity of a client on a socket without a ConnectionGuard. A TLS certificate supplies only its name, and no role. */
 function unguardedIdentity(socket: Socket, address: ListenAddress): Identity {
   if (address.kind === 'unix') return address.identity ?? { kind: 'machine', name: 'local' }
   const name: unknown = socket instanceof TLSSocket && socket.authorized && socket.getPeerCertificate().subject?.CN

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http'
 
 export interface EventFormat {
   readonly contentType: string
-  /** @param lines whole events, each with its line break */
+  /** Converts whole events, each with its line break, to this media type. */
   readonly encode: (lines: string) => string
 }
 

@@ -38,7 +38,7 @@ export function forward(
   return new Promise((resolve, reject) => {
     let sent = false
     const meant = meantBy(cluster, call)
-    // A client must not set this header, so its value is dropped.
+    // Only managers may set REMOVAL_HEADER, so a value from the client is dropped.
     const { [REMOVAL_HEADER]: _, ...headers } = endToEndHeaders(call.request.headers)
     // The request is forwarded with an API version that every swarmd accepts, because an older leader refuses newer versions. This is safe,
     // because the leader's answers do not differ in the newer versions.
@@ -67,8 +67,7 @@ export function forward(
     }
     let timer = clock.setTimer(LOOK_MS, look)
     outgoing.on('socket', (socket) => {
-      // The request is sent once the connection is open. If an error comes earlier, the leader has certainly done
-      // nothing.
+      // `sent` becomes true once the connection is open. After an earlier error, the leader has certainly done nothing.
       if (socket.connecting)
         socket
           .once('secureConnect', () => {

@@ -15,7 +15,7 @@ function mayTakeOver(head: string): 'no' | 'yes' | 'unclear' {
   const headEnd = head.indexOf('\r\n\r\n')
   if (headEnd < 0) return head.length < MAX_HEAD_BYTES ? 'unclear' : 'no'
   const lines = head.slice(0, headEnd).split('\r\n').slice(1)
-  // Node's HTTP server can itself give back a connection whose request has the header `Upgrade`.
+  // A request with the header `Upgrade` is left to Node's HTTP server, which can hand over such a connection itself.
   return lines.some((line) => /^upgrade\s*:/i.test(line)) ? 'no' : 'yes'
 }
 

@@ -13,7 +13,7 @@ export type Header = readonly [name: string, value: string]
 export interface RawRequest {
   readonly method: string
   readonly url: string
-  /** a list, because a build session repeats headers that must not be joined */
+  /** the headers as a list, because a build session repeats headers that must not be joined */
   readonly headers: readonly Header[]
   /** the client's connection; the next byte to be read is the first one after the headers */
   readonly client: Duplex
@@ -21,7 +21,7 @@ export interface RawRequest {
   readonly message?: IncomingMessage
 }
 
-/** @param head the bytes that Node's HTTP server has read after the headers */
+/** Converts a request that Node's HTTP server has parsed. `head` has the bytes that the server has read after the headers. */
 export function upgradeRequest(message: IncomingMessage, client: Duplex, head: Buffer): RawRequest {
   client.unshift(head)
   const { method = 'GET', url = '/', rawHeaders } = message
@@ -30,8 +30,9 @@ export function upgradeRequest(message: IncomingMessage, client: Duplex, head: B
 }
 
 /**
+ * Parses a request that takes over its connection without `Upgrade`.
  * @param seen all that the client has sent so far, with at least the request line and the headers
- * @throws {CodedError} INVALID_PARAMETER for a line that an engine might read as another header than swarmd does
+ * @throws {CodedError} INVALID_PARAMETER for a header line that an engine might read differently than swarmd
  */
 export function hijackRequest(client: Duplex, seen: Buffer): RawRequest {
   const end = seen.indexOf('\r\n\r\n')
@@ -47,7 +48,7 @@ export function hijackRequest(client: Duplex, seen: Buffer): RawRequest {
 }
 
 /**
- * The values of a repeated header are joined, as in Node.
+ * Returns a header's value. The values of a repeated header are joined, as in Node.
  * @param name in lower case
  */
 export function headerOf({ headers }: RawRequest, name: string): string | undefined {
@@ -55,7 +56,7 @@ export function headerOf({ headers }: RawRequest, name: string): string | undefi
   return values.length === 0 ? undefined : values.join(', ')
 }
 
-/** @param names in lower case */
+/** Returns the request without the headers in `names`, which must be in lower case. */
 export function withoutHeaders(request: RawRequest, names: readonly string[]): RawRequest {
   return { ...request, headers: request.headers.filter(([name]) => !names.includes(name.toLowerCase())) }
 }

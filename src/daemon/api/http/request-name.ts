@@ -27,7 +27,7 @@ export type RequestObject =
 /** One row of the table of requests. */
 export interface RequestName {
   readonly method: string
-  /** without version; `{id}` stands for the object */
+  /** the path without the API version; `{id}` stands for the id or name of the object */
   readonly path: string
   /** The authorizer refuses a caller whose role lacks this action. Rules for individual objects apply in addition. */
   readonly action: Action

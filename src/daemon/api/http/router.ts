@@ -17,7 +17,7 @@ type PlacedRoute =
   /** answered on this node, even if it is not in a cluster */
   | {
       readonly place: 'node'
-      /** default: MAX_BODY_BYTES */
+      /** size limit of the request's body; default: MAX_BODY_BYTES */
       readonly maxBodyBytes?: number
       readonly handle: Handle<[]>
     }
@@ -90,7 +90,7 @@ function walk(node: Node, parts: readonly string[], at: number, id: string, meth
   return walk(node.any, parts, at + 1, id || decodePart(part), method)
 }
 
-/** Text with an invalid escape stays as it is. */
+/** Decodes a percent-encoded part of a path. Text with an invalid escape is returned unchanged. */
 export function decodePart(part: string): string {
   try {
     return decodeURIComponent(part)

@@ -49,8 +49,8 @@ export async function streamClusterEvents(
   const nowMs = clock.wallMs()
   const isPast = span.untilMs !== undefined && span.untilMs < nowMs
   const asksNodes = equalsOne(filters, 'scope', 'local')
-  // The client first gets the past events of all nodes, sorted by time, and then new events. Without `since` and
-  // `until` it wants no past events, but this node's engine is still asked, because it checks the filters.
+  // The client first gets the past events of all nodes, sorted by time, and then new events. Without `since` and `until` it wants no past
+  // events, but this node's engine is still asked, so that invalid filters are refused.
   const until = isPast ? (target.query.get('until') ?? '') : unixTime(nowMs)
   const isWanted = span.sinceMs !== undefined || span.untilMs !== undefined
   const since = isWanted ? (target.query.get('since') ?? '') : until

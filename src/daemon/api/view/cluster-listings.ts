@@ -29,7 +29,7 @@ export function listingPath(method: string, path: string): ListingPath | undefin
   return method === 'GET' ? PATHS.find((each) => each === path) : undefined
 }
 
-/** @param self id of the node that the client asked; objects on this node keep their plain names */
+/** Answers a listing with the objects of all nodes. Objects on the node `self`, which the client asked, keep their plain names. */
 export async function sendListing(
   engines: ClusterEngines,
   { view, self }: { readonly view: StoreView; readonly self: string },

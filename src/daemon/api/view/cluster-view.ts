@@ -36,10 +36,7 @@ const ONE_CONTAINER = new RegExp(`^/containers/(?!(?:create|prune|json)$)(.+?)(?
 const ONE_IMAGE =
   /^\/images\/(?!(?:create|get|json|load|prune|search)$)(.+?)(?:\/(json|history|get|tag|push|attestations))?$/
 const ONE_VOLUME = /^\/volumes\/(?!(?:create|prune)$)(.+)$/
-/**
- * Requests that are refused in this view, because they do not say which machine is meant: `prune`, and `commit`, whose path does not
- * contain the container.
- */
+/** Requests that are refused in the cluster-wide view, because their path does not say which machine is meant: `prune` and `commit`. */
 const OF_ONE_MACHINE = /^\/(?:(?:containers|images|volumes|build)\/prune|commit)$/
 /** Path that exports several images as one archive; all of them must be on one machine. */
 const SAVED = '/images/get'
@@ -84,7 +81,7 @@ export class ClusterView {
     )
   }
 
-  /** @param minor the API version to answer in */
+  /** Answers a request in the cluster-wide view, in the API version `minor`. */
   async serve(
     authorized: AuthorizedRequest,
     request: IncomingMessage,
@@ -123,7 +120,7 @@ export class ClusterView {
     await passThrough(engine, request, response)
   }
 
-  /** @returns the status of the node's response */
+  /** Passes a request that takes over its connection to the node of its object. Returns the status of that node's response. */
   async serveRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
     const { engine, url } = await this.#find(authorized)
     const headers = [...request.headers, ...Object.entries(callerHeader(authorized.caller))]
@@ -274,7 +271,7 @@ export function taskContainer(
   return { nodeId: task.nodeId, containerId }
 }
 
-/** As `taskContainer`, but the task may have no container. */
+/** Like `taskContainer`, but returns the task, even if it has no container. */
 export function findTask(view: StoreView, reference: string): Task | undefined {
   if (reference === '') return undefined
   const exact = view.get('task', reference)
@@ -289,7 +286,7 @@ export function findTask(view: StoreView, reference: string): Task | undefined {
   const service =
     view.byName('service', serviceName) ?? view.byName('service', reference) ?? view.get('service', reference)
   if (!service) return undefined
-  // A task on a lost node counts as running until that node returns.
+  // Tasks on nodes that are down are left out, because their state stays `running` until the node returns.
   const running = view
     .tasksOfService(service.id)
     .filter((task) => task.status.state === 'running' && (slot === undefined || task.slot === Number(slot)))
@@ -297,7 +294,7 @@ export function findTask(view: StoreView, reference: string): Task | undefined {
   if (running.length === 0) {
     throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
   }
-  // Several tasks can run at once: while an old one stops, and in the same slot during a start-first update.
+  // One slot can have several running tasks: while an old task stops, and during a start-first update. The newest one is chosen.
   const live = running.some(isLive) ? running.filter(isLive) : running
   const latest = slotsOf(live, live[0]?.slot === 0).flatMap(({ tasks }) => newest(tasks) ?? [])
   return only(latest, reference)

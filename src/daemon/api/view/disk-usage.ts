@@ -3,7 +3,7 @@
 
 import { asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
-/** The answer up to API 1.51. */
+/** The answer to GET /system/df up to API 1.51. */
 export interface DiskLists {
   readonly LayersSize: number
   readonly Images: readonly JsonObject[]
@@ -13,7 +13,7 @@ export interface DiskLists {
   readonly BuilderSize: number
 }
 
-/** The newest API version that has only the lists. */
+/** The newest API version in which GET /system/df returns only lists, and no sums. */
 export const DISK_LISTS_MINOR = 51
 
 interface Use {
@@ -24,7 +24,7 @@ interface Use {
 
 const ACTIVE_STATES: ReadonlySet<string> = new Set(['running', 'paused', 'restarting'])
 
-/** @param isVerbose whether the sums come with their items */
+/** Converts the lists to the answer for API version `minor`. With `isVerbose`, each sum comes with the items that it counts. */
 export function diskUsage(lists: DiskLists, minor: number, isVerbose: boolean): object {
   if (minor <= DISK_LISTS_MINOR) return lists
   const summed = (items: readonly JsonObject[], useOf: (item: JsonObject) => Use) => {

@@ -76,7 +76,7 @@ export class OwnTasks {
     this.#clock = clock
   }
 
-  /** @param minor the API version to answer in */
+  /** Answers a restricted caller's request about a container or an exec, in the API version `minor`. */
   async serve(
     authorized: AuthorizedRequest,
     request: IncomingMessage,
@@ -129,7 +129,7 @@ export class OwnTasks {
     }
   }
 
-  /** @returns the status of the engine's response */
+  /** Starts an exec that takes over its connection, and returns the status of the engine's response. */
   async serveRaw(authorized: AuthorizedRequest, request: RawRequest, minor: number): Promise<number> {
     if (authorized.name.path !== '/exec/{id}/start') {
       throw forbidden('engine', 'only admins may take over a connection, except to start an exec')

@@ -1,5 +1,5 @@
-// Describes the containers of tasks from the store, in the forms of `docker ps` and `docker inspect`. An engine's own description is not for
-// restricted users: it has the whole environment and the paths of the host.
+// Describes the containers of tasks from the store, in the forms of `docker ps` and `docker inspect`. Restricted callers get these instead
+// of the engine's description, which has the whole environment and the paths of the host.
 
 import { type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates, type Labels } from '../../../api/spec.ts'

@@ -342,7 +342,7 @@ class Execution {
     this.#budget.spend(this.#template.name, 0, characters)
   }
 
-  /** No intermediate string may be longer than the limit for the whole output. */
+  /** Charges the budget for an intermediate string, which may not be longer than the limit for the whole output. */
   #produce(characters: number): void {
     this.#work(characters > TEMPLATE_LIMITS.outputCharacters ? Infinity : characters)
   }

@@ -10,7 +10,7 @@ export class FunctionError extends Error {}
 export type Parameter = 'string' | 'int' | '[]string' | 'any'
 
 export interface TemplateFunction {
-  /** undefined: any number of arguments of any type */
+  /** the types of the parameters; undefined if the function takes any number of arguments of any type */
   readonly parameters: readonly Parameter[] | undefined
   /** the type of further arguments, if there may be any number of them, like Go's `...string` */
   readonly more?: Parameter

@@ -67,6 +67,7 @@ export interface Template {
 }
 
 /**
+ * Parses a template.
  * @param functions names of the functions that the template may call
  * @throws {TemplateError} with Go's text
  */

@@ -100,7 +100,7 @@ async function load(server: Server, call: Call): Promise<void> {
   sendEmpty(call, 204)
 }
 
-/** Skips nodes that are down, drained or of another platform. Such a node requests the image when it gets a task that needs it. */
+/** Sends a built image to the nodes. One that is down, drained or of another platform is skipped, and asks when it needs the image. */
 async function push(server: Server, call: Call, { view }: ManagerState): Promise<void> {
   const { name, built } = namedImage(call)
   const sources = await Promise.all(

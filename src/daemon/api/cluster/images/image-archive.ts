@@ -49,7 +49,7 @@ export function planBareArchive(variant: ImageVariant, common: number): ArchiveP
   }
 }
 
-/** The manifest has no tag: the image is tagged later, when it is known to be complete. */
+/** Builds the archive's manifest.json. It has no tag, because the image is tagged only when it is known to be complete. */
 export function manifestFile({ configFile, layerFiles }: ImageVariant): readonly [string, string] {
   const Layers = layerFiles.map(({ path }) => path)
   return ['manifest.json', JSON.stringify([{ Config: configFile.path, RepoTags: null, Layers }])]
@@ -83,12 +83,12 @@ export function indexFiles(
   ]
 }
 
-/** If `archive` fails, the result fails with the same error. */
+/** Streams `archive` with the files omitted and added that the plan names. If `archive` fails, the result fails with the same error. */
 export function rewriteArchive(archive: Readable, { paths, isBare, added }: Omit<ArchivePlan, 'layers'>): Readable {
   const isOmitted = (path: string): boolean => paths.includes(path) !== isBare
   const entries = extract()
   const rest = pack()
-  // A tar-stream stream does not remember an error, so without this wrapper the caller would need an error listener at all times.
+  // A stream of tar-stream forgets its error. The PassThrough remembers it, so that the caller need not listen for errors at all times.
   const result = rest.pipe(new PassThrough()).on('error', () => {})
   const fail = (error: Error): void => void result.destroy(error)
   entries.on('entry', (header, body, next) => {

@@ -51,10 +51,7 @@ export async function listingText(archive: Readable): Promise<string> {
   return JSON.stringify([[...sizes], [...links], [...documents]])
 }
 
-/**
- * As `imageContents`.
- * @param text another node's `listingText`
- */
+/** Like `imageContents`, but from the result of `listingText` on another node. */
 export function listedContents(text: string, id: string): ImageContents {
   const [sizes, links, documents] = asList(parseJson(text))
   const mapOf = <T>(entries: unknown, read: (value: unknown) => T): Map<string, T> =>
@@ -78,8 +75,7 @@ function contentsOf(listing: Listing, id: string): ImageContents {
       )
     : variantOf(listing, asText(Config), asList(Layers).map(asText))
   if (variants.length > 0) return { isIndexed, variants }
-  // An export can lack layers: containerd does not download a layer that it has already unpacked, even if that one was compressed
-  // differently and so is another file.
+  // An export can lack layer files: containerd does not download a layer that it has already unpacked from a differently compressed file.
   throw new CodedError(
     'UNKNOWN',
     "this machine's engine does not export all layers of the image: `docker save` lacks some too",

@@ -23,7 +23,7 @@ export interface ImageSource {
   readonly isBare?: boolean
   /** Returns the platforms and files in the image's archive. The first call reads the image. */
   readonly contents: () => Promise<ImageContents>
-  /** Loads the planned archive into the engine. @returns as `loadImage` */
+  /** Loads the planned archive into the engine `to`, and returns the names and ids of the loaded images. */
   readonly send: (plan: ArchivePlan, to: Engine, onBytes: (count: number) => void) => Promise<readonly string[]>
 }
 
@@ -50,7 +50,7 @@ export function savedName(image: EngineImage, name: string): string {
   return name.includes('@') ? name : image.id
 }
 
-/** @throws {CodedError} also if the name belongs to a built image and does not match the image's content */
+/** Copies the image to `engine`, and reports progress to `say`. Refuses a built image whose name does not match its content. */
 export async function copyImage(
   source: ImageSource,
   engine: Engine,

@@ -35,7 +35,7 @@ interface Head {
 
 const DIGEST = /^sha256:[0-9a-f]{64}$/
 
-/** If the upload is invalid, the stream fails with a CodedError before the manifests are written, so the engine creates no image. */
+/** Returns the archive for the engine. For an invalid upload, the stream fails before the manifests, so the engine creates no image. */
 export function checkedArchive(upload: Readable, rules: UploadRules): Readable {
   async function* archive(): AsyncIterable<Uint8Array> {
     const unzipped = createGunzip()

@@ -9,7 +9,7 @@ import { createGunzip } from 'node:zlib'
 const GZIP = Buffer.from([0x1f, 0x8b])
 const ZSTD = Buffer.from([0x28, 0xb5, 0x2f, 0xfd])
 
-/** Its fields are valid when `pass` has ended. */
+/** Hashes one layer while `pass` streams it. The public fields are valid only after `pass` has ended. */
 export class LayerReader {
   digest = ''
   /** the digest of the unpacked layer; undefined for a layer compressed with zstd, which Node 20 cannot unpack */

@@ -16,7 +16,7 @@ import type { ServerContext } from '../../server-context.ts'
 
 type Server = ServerContext<StreamAccess>
 
-/** A rollback is urgent, so a node that does not answer in time counts as one that has the images. */
+/** Time limit for asking the nodes. A rollback is urgent, so if the time runs out, the images are assumed to exist. */
 const TIMEOUT_MS = 5_000
 
 /** @throws {CodedError} FAILED_PRECONDITION */

@@ -129,13 +129,13 @@ class NodeStream {
     return this.#origins?.length === 0
   }
 
-  /** @returns the number of logs */
+  /** Reads the list of the node's matching logs, and returns their number. */
   async begin(): Promise<number> {
     this.#origins = await this.#json<readonly LogOrigin[]>()
     return this.#origins.length
   }
 
-  /** Never rejects: `lines` throws the error. */
+  /** Reads the timestamps of the node's lines, in microseconds. Never rejects: after an error, `lines` throws it. */
   times(): Promise<readonly number[]> {
     return this.#json<readonly number[]>().catch((error: unknown) => {
       this.#failure = error as Error

@@ -30,7 +30,7 @@ export class LogLines {
     this.#view = wholeView(view)
     this.#isMultiplexed = isMultiplexed
     this.#isMasked = flagParameter(call, 'masked')
-    // Only deployers and admins get masked logs: by comparing them with the plain log, a caller could find out which words are secrets.
+    // Only deployers and admins get masked logs, because a comparison with the unmasked log shows which words are secrets.
     if (this.#isMasked && !seesEnvironment(call.rights))
       throw new CodedError('FORBIDDEN', 'masked logs need the role deployer')
   }
@@ -98,7 +98,7 @@ export class LogLines {
     }
   }
 
-  /** A secret that has a driver cannot be masked, because the managers do not store its value. */
+  /** Builds the mask for these secrets. The value of a secret that has a driver stays visible, because the managers do not store it. */
   #maskOf(secretIds: readonly string[] | undefined): SecretMask | undefined {
     const secrets = secretIds?.map((id) => this.#view.get('secret', id))
     if (!secrets || secrets.includes(undefined)) return undefined

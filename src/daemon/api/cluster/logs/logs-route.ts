@@ -40,14 +40,14 @@ interface LogProblem {
   readonly hadBegun: boolean
 }
 
-/** Delay before a response is aborted, because clients then discard what they have not read yet. */
+/** Delay before a response is aborted. It gives the client time to read the last lines, because clients discard unread data on an abort. */
 const LAST_READ_MS = 500
 /** Without `follow`, at most this many logs are opened at a time. */
 const OPENING_MAX = 16
 /** Without `follow`, at most this many tasks' logs are merged at a time, because each may hold a connection and its buffer. */
 const SORTED_TASKS_MAX = 500
 const TIMEOUT_MS = 5_000
-/** A followed log does not end, so a pause of this length is taken as the end of its old lines. */
+/** A followed log never ends, so the merge takes a silence of this length to mean that all earlier lines have arrived. */
 const FOLLOW_TIMEOUT_MS = 1_000
 /** A followed log is opened again after these errors, because its node or its engine may return. */
 const TRANSIENT: ReadonlySet<string | undefined> = new Set([
@@ -146,7 +146,7 @@ function notFound(error: CodedError, missing: readonly string[]): CodedError {
   return new CodedError(error.code, `${error.message}; kept logs are missing from ${missingText(missing)}`)
 }
 
-/** @returns why some logs are incomplete */
+/** Merges the logs of all tasks into the response. Returns the reasons why some logs are incomplete. */
 async function relayLogs(
   output: LogOutput,
   { cluster, clock }: Server,
@@ -230,7 +230,7 @@ async function* reopening(
   }
 }
 
-/** An admin may move the service into a stack that the caller does not see. */
+/** Aborts the response when the caller may no longer see the service, for example because an admin has moved it to another stack. */
 function endWhenHidden({ response }: Call, { view, subscribe }: ManagerState, serviceId: string): void {
   if (!isScoped(view) || response.destroyed) return
   const stop = subscribe((events) => {

@@ -19,7 +19,7 @@ export interface MergeOptions {
   readonly timeoutMs: number
   /** the maximum number of logs that are being opened at the same time */
   readonly openingMax: number
-  /** The merge does not wait for a log that has reached this time, so that new lines appear at once. */
+  /** The merge no longer waits for a log once its lines have reached this time (microseconds), so that new lines appear at once. */
   readonly liveFromUs: number
 }
 
@@ -97,7 +97,7 @@ class Merge {
     await read
   }
 
-  /** @param opened called when the log has answered, or is not waited for any more */
+  /** Reads one log into its lane. Calls `opened` when the log has answered, or has timed out. */
   async #read(log: Log, lane: Lane, opened: () => void): Promise<void> {
     const { clock, timeoutMs, liveFromUs } = this.#options
     const pass = (): void => {

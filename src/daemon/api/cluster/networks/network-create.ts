@@ -1,4 +1,5 @@
-// POST /networks/create: decides whether the network belongs to the cluster or to this node's engine, and checks what only this node knows.
+// POST /networks/create: decides whether the new network belongs to the cluster or to this node's engine. Before the request goes to the
+// leader, checks it against this node's plugins and local networks.
 
 import { NODE_LOCAL_DRIVERS } from '../../../../api/node-local-network.ts'
 import {
@@ -33,7 +34,7 @@ export async function createNetworkRoute(server: ServerContext, call: Call): Pro
   })
 }
 
-/** Runs the same checks for a network that is part of a release. @throws {CodedError} */
+/** Checks a network of a release as `createNetworkRoute` checks one that is created directly. Throws a CodedError. */
 export async function checkReleasedNetwork(server: ServerContext, call: Call, body: NetworkCreateBody): Promise<void> {
   try {
     requireRole(call, body)
@@ -68,7 +69,7 @@ async function checkDriver(server: ServerContext, call: Call, driver: string, of
   }
   if (BUILT_IN.has(driver) || call.state().kind === 'inactive') return
   const plugin = await networkPlugin(driver, { ...server, places: server.pluginPlaces }, call.signal)
-  // The engine is not in swarm mode, so it would create a network that looks cluster-wide but is not.
+  // A plugin with global scope is refused: the engine is not in swarm mode, so its network would look cluster-wide without being so.
   if (plugin?.isGlobal) {
     const kind = plugin.isManaged ? 'global' : 'legacy'
     throw invalidArgument(`${kind} plugin ${driver} of type NetworkDriver is not supported in swarm mode`)
@@ -92,7 +93,7 @@ async function checkOnEngine(
   { Name, ConfigFrom }: NetworkCreateBody,
 ): Promise<void> {
   const local = await localNetwork(server, call, Name)
-  // This node may still have its part of a removed network with the same name. That does not prevent the new network.
+  // The engine may still have its local network for a removed cluster network of this name. Such a leftover does not count as a conflict.
   if (local?.Name === Name && networkPartOf(local) === undefined) throw nameTaken(Name)
   const from = ConfigFrom?.Network ?? ''
   const config = from === '' ? undefined : await localNetwork(server, call, from)

@@ -1,4 +1,4 @@
-// Looks up a network in the manager's state and this node's engine. Either may be missing.
+// Looks up networks in the manager's store and in this node's engine. A worker has no store, and the engine may not be running.
 
 import { errorCode } from '../../../../lib/errors.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'

@@ -149,8 +149,7 @@ async function list(server: Server, call: Call): Promise<void> {
   const state = await managerState(server, call)
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
   const local = asList(parseJson(answer.body)).map(asObject)
-  // The engine's list (`local`) also contains its local networks for cluster networks. They are skipped, because each cluster network is
-  // listed anyway.
+  // The engine's list (`local`) also has its local networks for cluster networks. These are skipped, so that no network appears twice.
   const here = [
     ...(state === undefined ? await partsHere(server, filters) : []).map((each) => JSON.stringify(each)),
     ...local.filter((each) => networkPartOf(each) === undefined).map((each) => JSON.stringify(each)),
@@ -291,8 +290,7 @@ async function releaseAttachments(server: Server, call: Call): Promise<void> {
 
 async function remove(server: Server, call: Call): Promise<void> {
   const state = await managerState(server, call)
-  // The leader gets the network's full id from the manager that forwarded the request. It finds the id in the store, so
-  // it does not search its own engine for the network.
+  // A forwarded request names the network by its full id. The leader finds that id in the store, and so need not ask its own engine.
   const known = state?.view.get('network', call.id)
   const found = known === undefined ? await resolve(server, call, call.id, '') : undefined
   const id = (known ?? found?.cluster)?.id ?? call.removal.id
@@ -308,7 +306,7 @@ async function remove(server: Server, call: Call): Promise<void> {
   await server.onLeader(
     call,
     async (leader) => {
-      // Attachments belong to plain containers, which only admins manage.
+      // Only admins may remove a network that stopped plain containers still use, because only admins manage plain containers.
       const stopped = call.rights.role === 'admin' ? await stoppedAttachments(server, leader.view, [id]) : undefined
       await removeNetwork(controlOf(server, leader, call), id, stopped)
       sendEmpty(call, 204)

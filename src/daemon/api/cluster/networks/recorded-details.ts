@@ -1,4 +1,4 @@
-// The details of `network inspect` on a worker, which has no store. It knows the networks of its containers from its data plane's records.
+// Builds the details of `network inspect` on a worker. A worker has no store, so the details come from its data plane's records.
 
 import type { OverlayEndpoint, OverlayService } from '../../../../api/data-plane.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
@@ -28,7 +28,7 @@ export function recordedDetails(records: DesiredState, networkId: string, verbos
   return { Peers, Services: Object.fromEntries(services.sort(([a], [b]) => compareText(a, b))) }
 }
 
-/** @param hosts the addresses of nodes by their numbers */
+/** Describes one service on the network. `hosts` has the address of each node, by the node's number. */
 function serviceInfo(
   service: OverlayService | undefined,
   endpoints: readonly OverlayEndpoint[],

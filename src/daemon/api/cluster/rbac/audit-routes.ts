@@ -22,7 +22,7 @@ const MAX_BEHIND = 20_000
 
 const recordsDecoder = list(object<Partial<IdentifiedRecord>>({ id: text, user: text, topic: text, json: text }))
 
-/** @param ownState the state with a proposer that adds no record of its own */
+/** `ownState` returns this node's state with a proposer that does not add an audit record to each transaction. */
 export function auditRoutes(server: ServerContext, ownState: Call['state']): readonly Route[] {
   return [
     {
@@ -90,7 +90,7 @@ async function send({ clock }: ServerContext, call: Call, { view, subscribe }: M
   }
 }
 
-/** The newest `most` matches, oldest first. */
+/** Returns the newest `most` records that match the query, oldest first. */
 function* newest(records: readonly Audit[], query: AuditQuery, most: number): Steps<readonly Audit[]> {
   const found: Audit[] = []
   for (const record of records.toSorted(compareRecords).reverse()) {

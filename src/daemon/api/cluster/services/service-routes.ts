@@ -1,4 +1,4 @@
-// /services and /tasks.
+// The routes below /services and /tasks.
 
 import { keptDigestWarning, withDeployedDigest } from '../../../../api/images/deployed-digest.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'

@@ -15,7 +15,7 @@ import type { Route } from '../../http/router.ts'
 import { type ManagerState, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
-/** Longer than a typical election. */
+/** How long one attempt to reach the leader may take. This is longer than a typical election. */
 const LEADER_WAIT_MS = 3_000
 const WAITS_FOR_A_SLOW_LEADER = 3
 
@@ -64,7 +64,7 @@ async function reachesLeader({ cluster, clock }: ServerContext, call: Call): Pro
   return false
 }
 
-/** An unknown name is refused, because a misspelt stack would look healthy. */
+/** The stacks in `?stacks=`; undefined without that parameter. An unknown name is refused, because a misspelt stack would look healthy. */
 function namedStacks(call: Call, view: StoreView): readonly string[] | undefined {
   if (!call.query.has('stacks')) return undefined
   const stacks = [...new Set(parameter(call, 'stacks').split(','))]

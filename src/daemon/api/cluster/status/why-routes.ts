@@ -30,8 +30,8 @@ export function whyRoutes(server: ServerContext): readonly Route[] {
 }
 
 /**
- * `?of=` is an id, a prefix of an id, or a name; `?type=task|service|node` restricts the kind; `?limit=` is the number of events (default
- * 8, at most 100).
+ * Answers the request. `?of=` is an id, a prefix of an id, or a name; `?type=task|service|node` restricts the kind; `?limit=` is the number
+ * of events (default 8, at most 100).
  */
 async function answer(server: ServerContext, call: Call, { view, subscribe }: ManagerState): Promise<void> {
   const subject = whySubject(view, parameter(call, 'of'), kindOf(parameter(call, 'type')))

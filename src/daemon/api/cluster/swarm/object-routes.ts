@@ -1,4 +1,4 @@
-// /nodes, /secrets and /configs. retirement-routes.ts removes nodes.
+// The routes below /nodes, /secrets and /configs. The route that removes a node is in retirement-routes.ts.
 
 import type { ObjectsByKind } from '../../../../api/objects.ts'
 import type { ConfigSpec, SecretSpec } from '../../../../api/spec.ts'
@@ -34,8 +34,8 @@ import { observationOf } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 
 /**
- * The leader answers, because only the leader knows which managers are reachable. No route handles the id `self`,
- * because the docker CLI replaces it by the id from /info.
+ * The routes below /nodes. The leader answers them, because only the leader knows which managers are reachable. No route handles the id
+ * `self`, because the docker CLI replaces it by the id from /info.
  */
 export function nodeRoutes(server: ServerContext): readonly Route[] {
   return [
@@ -88,7 +88,7 @@ function templatingSince137(call: Call, what: string, templating: unknown): void
   }
 }
 
-/** How secrets and configs differ. */
+/** The parts in which the routes for secrets differ from those for configs. */
 interface Collection<K extends 'secret' | 'config', Spec> {
   readonly kind: K
   readonly filters: readonly string[]

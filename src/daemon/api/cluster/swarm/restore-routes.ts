@@ -42,7 +42,7 @@ export function restoreRoutes(server: ServerContext<MembershipAccess>): readonly
   ]
 }
 
-/** The client decrypts the backup and sends the archive, so that this machine never gets the key of the backup. */
+/** Restores the backup in the request's body. The client has decrypted it, so that this machine never gets the backup's key. */
 async function restore({ cluster, engine, events }: ServerContext<MembershipAccess>, call: Call): Promise<void> {
   if (!isFree(call.state())) throw swarmExists()
   const availability = (['active', 'pause', 'drain'] as const).find((each) => each === parameter(call, 'availability'))

@@ -1,5 +1,5 @@
-// The requests that retire a node: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two wait for volumes
-// that are being moved, and refuse if data would stay behind.
+// The requests that take a node out of the cluster: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two
+// wait for volumes that are being moved, and refuse if data would stay behind.
 
 import { type HoldJson, holdsText, retirementRefusal } from '../../../../api/retirement.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'

@@ -47,7 +47,7 @@ function shown({ index, term, sizeBytes, replacedMs }: StoredSnapshot): object {
   }
 }
 
-/** Shows the full specs of services. Of networks, secrets and configs it shows only the names, so no secret is sent. */
+/** Lists a snapshot's services with their specs. Networks, secrets and configs appear only by name, so that no secret is sent. */
 function contents(view: StoreView): object {
   const named = (kind: 'network' | 'secret' | 'config') => view.list(kind).map(({ spec }) => spec.Name ?? '')
   return {

@@ -52,7 +52,7 @@ function inspect(view: StoreView, { id }: Call): object {
   return dockerVolume(view, namesakes)
 }
 
-/** Whether the record is that of a volume that exists in an engine. Records of bind-mounted folders, whose names are paths, are not. */
+/** Whether the record stands for a volume that exists in an engine. A record of a bind-mounted folder, whose name is a path, does not. */
 function isInEngine({ spec, presence }: Volume): boolean {
   return presence === 'present' && !spec.Name.startsWith('/')
 }
