@@ -14,9 +14,15 @@ import { enginesSwarmProblem } from './cluster/swarm/swarm-routes.ts'
 import { unlessAbsent } from './engine/absent-engine.ts'
 import { streamEvents } from './engine/events-route.ts'
 import { type Call, sendJson, sendJsonText, sendText } from './http/call.ts'
-import type { Route } from './http/router.ts'
-import type { ClusterState } from './node-state.ts'
-import { LOCKED, localNodeState, type ManagerState, requireManager, swarmHeader } from './node-state.ts'
+import { nodeRoute, type Route } from './http/router.ts'
+import {
+  type ClusterState,
+  LOCKED,
+  localNodeState,
+  type ManagerState,
+  requireManager,
+  swarmHeader,
+} from './node-state.ts'
 import type { ServerContext } from './server-context.ts'
 
 type Server = ServerContext<DiskAccess>
@@ -35,32 +41,13 @@ export function systemRoutes(server: Server): readonly Route[] {
     sendText(call, 200, 'text/plain; charset=utf-8', call.method === 'HEAD' ? '' : 'OK')
   }
   return [
-    { place: 'node', method: 'GET', path: '/_ping', action: 'read', object: 'api', handle: ping },
-    { place: 'node', method: 'HEAD', path: '/_ping', action: 'read', object: 'api', handle: ping },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/version',
-      action: 'read',
-      object: 'api',
-      handle: (call) => version(server, call),
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/info',
-      action: 'read',
-      object: 'machine',
-      handle: (call) => info(server, call),
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/events',
-      action: 'read',
-      object: 'event',
-      handle: (call) => (call.rights.role === 'admin' ? streamEvents : streamScopedEvents)(server, call),
-    },
+    nodeRoute('GET', '/_ping', { action: 'read', object: 'api' }, ping),
+    nodeRoute('HEAD', '/_ping', { action: 'read', object: 'api' }, ping),
+    nodeRoute('GET', '/version', { action: 'read', object: 'api' }, (call) => version(server, call)),
+    nodeRoute('GET', '/info', { action: 'read', object: 'machine' }, (call) => info(server, call)),
+    nodeRoute('GET', '/events', { action: 'read', object: 'event' }, (call) =>
+      (call.rights.role === 'admin' ? streamEvents : streamScopedEvents)(server, call),
+    ),
   ]
 }
 

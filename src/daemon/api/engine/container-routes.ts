@@ -4,7 +4,7 @@ import { filterText, parseFilters } from '../../../manager/control/filters.ts'
 import { asList, asObject, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import type { NetworkParts } from '../../engine/network-parts.ts'
 import { type Call, sendJson, sendText } from '../http/call.ts'
-import type { Route } from '../http/router.ts'
+import { nodeRoute, type Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
 import { ExposedPorts, withExposedPorts } from './exposed-ports.ts'
 import { namesOf } from './network-names.ts'
@@ -14,22 +14,10 @@ import { withoutSecretValues } from './without-secret-values.ts'
 export function containerRoutes(server: ServerContext): readonly Route[] {
   const exposed = new ExposedPorts(server.engine)
   return [
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/containers/json',
-      action: 'read',
-      object: 'container',
-      handle: (call) => list(server, exposed, call),
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/containers/{id}/json',
-      action: 'read',
-      object: 'container',
-      handle: (call) => inspect(server, call),
-    },
+    nodeRoute('GET', '/containers/json', { action: 'read', object: 'container' }, (call) =>
+      list(server, exposed, call),
+    ),
+    nodeRoute('GET', '/containers/{id}/json', { action: 'read', object: 'container' }, (call) => inspect(server, call)),
   ]
 }
 

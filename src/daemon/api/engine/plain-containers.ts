@@ -17,7 +17,7 @@ import { asList, asObject, asText, type JsonObject, parseJson } from '../../engi
 import { type NetworkPart, networkPartOf } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import { type Call, sendEmpty, sendJsonText, sendText } from '../http/call.ts'
-import type { Route } from '../http/router.ts'
+import { nodeRoute, type Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
 import { ContainerEgress, publishesOnHost } from './container-egress.ts'
 import { passThrough } from './pass-through.ts'
@@ -29,46 +29,21 @@ export function plainContainerRoutes(server: Server): readonly Route[] {
   const egress = new ContainerEgress(server)
   const spares = new SpareNameServers(server)
   return [
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/containers/create',
-      action: 'administer',
-      object: 'container',
-      handle: (call) => create(server, spares, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/networks/{id}/connect',
-      action: 'administer',
-      object: 'network',
-      handle: (call) => connect(server, egress, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/networks/{id}/disconnect',
-      action: 'administer',
-      object: 'network',
-      handle: (call) => disconnect(server, egress, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/containers/{id}/start',
-      action: 'administer',
-      object: 'container',
-      handle: (call) => start(server, egress, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/containers/{id}/restart',
-      action: 'administer',
-      object: 'container',
-      handle: (call) => start(server, egress, call),
-    },
+    nodeRoute('POST', '/containers/create', { action: 'administer', object: 'container' }, (call) =>
+      create(server, spares, call),
+    ),
+    nodeRoute('POST', '/networks/{id}/connect', { action: 'administer', object: 'network' }, (call) =>
+      connect(server, egress, call),
+    ),
+    nodeRoute('POST', '/networks/{id}/disconnect', { action: 'administer', object: 'network' }, (call) =>
+      disconnect(server, egress, call),
+    ),
+    nodeRoute('POST', '/containers/{id}/start', { action: 'administer', object: 'container' }, (call) =>
+      start(server, egress, call),
+    ),
+    nodeRoute('POST', '/containers/{id}/restart', { action: 'administer', object: 'container' }, (call) =>
+      start(server, egress, call),
+    ),
   ]
 }
 

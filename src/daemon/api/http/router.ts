@@ -5,26 +5,58 @@ import type { ManagerState } from '../node-state.ts'
 import type { Call } from './call.ts'
 import type { RequestName } from './request-name.ts'
 
-type Handle<Context extends unknown[]> = (call: Call, ...context: Context) => Promise<void>
+export type Route = NodeRoute | ClusterRoute
 
-export type Route = RequestName &
-  PlacedRoute & {
-    /** The handler reads the request's body itself. */
-    readonly streamsBody?: boolean
-  }
+interface CommonRoute extends RequestName {
+  /** The handler reads the request's body itself. */
+  readonly streamsBody?: boolean
+}
 
-type PlacedRoute =
-  /** answered on this node, even if it is not in a cluster */
-  | {
-      readonly place: 'node'
-      /** size limit of the request's body; default: MAX_BODY_BYTES */
-      readonly maxBodyBytes?: number
-      readonly handle: Handle<[]>
-    }
-  /** answered by any manager from its own state, once that state is current */
-  | { readonly place: 'manager'; readonly handle: Handle<[ManagerState]> }
-  /** answered by the leader; other managers forward the request */
-  | { readonly place: 'leader'; readonly handle: Handle<[ManagerState]> }
+interface NodeRoute extends CommonRoute {
+  readonly place: 'node'
+  /** size limit of the request's body; default: MAX_BODY_BYTES */
+  readonly maxBodyBytes?: number
+  readonly handle: (call: Call) => Promise<void>
+}
+
+export interface ClusterRoute extends CommonRoute {
+  readonly place: 'manager' | 'leader'
+  readonly handle: (call: Call, state: ManagerState) => Promise<void>
+}
+
+type RouteMaker<R extends Route> = (
+  method: string,
+  path: string,
+  options: Omit<R, 'place' | 'method' | 'path' | 'handle'>,
+  handle: R['handle'],
+) => R
+
+/** A route that this node answers, even if it is not in a cluster. */
+export const nodeRoute: RouteMaker<NodeRoute> = (method, path, options, handle) => ({
+  place: 'node',
+  method,
+  path,
+  ...options,
+  handle,
+})
+
+/** A route that any manager answers from its own state, once that state is current. */
+export const managerRoute: RouteMaker<ClusterRoute> = (method, path, options, handle) => ({
+  place: 'manager',
+  method,
+  path,
+  ...options,
+  handle,
+})
+
+/** A route that the leader answers; other managers forward the request. */
+export const leaderRoute: RouteMaker<ClusterRoute> = (method, path, options, handle) => ({
+  place: 'leader',
+  method,
+  path,
+  ...options,
+  handle,
+})
 
 export interface Match {
   readonly route: Route

@@ -20,7 +20,7 @@ import type { StreamAccess } from '../../access/stream-access.ts'
 import { type EngineImage, engineImage } from '../../engine/engine-image.ts'
 import { commonLayers, completeImages, loadImage, NOT_LOADED, tagImage } from '../../engine/image-store.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { imageSource } from './image-copy.ts'
@@ -32,22 +32,22 @@ type Server = ServerContext<StreamAccess>
 type Handler = (server: Server, call: Call, state: ManagerState) => Promise<void>
 
 export function builtImageRoutes(server: Server): readonly Route[] {
-  const route = (name: Pick<Route, 'method' | 'path' | 'recorded' | 'streamsBody'>, handle: Handler): Route => ({
-    place: 'manager',
-    ...name,
-    action: 'deploy',
-    object: 'stack',
-    handle: async (call, state) => {
+  const route = (
+    method: string,
+    path: string,
+    handle: Handler,
+    options: Pick<Route, 'recorded' | 'streamsBody'> = {},
+  ): Route =>
+    managerRoute(method, path, { action: 'deploy', object: 'stack', ...options }, async (call, state) => {
       if (!sees(call.rights, call.id)) throw forbidden('stack', `the stack ${call.id} is not one of yours`)
       requireLevel(state.view.cluster(), LEVELS.builtImages, '--build', 'FEATURE_LEVEL')
       await handle(server, call, state)
-    },
-  })
+    })
   return [
-    route({ method: 'GET', path: '/swarmd/stacks/{id}/images/platforms' }, platforms),
-    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/offer', recorded: false }, offer),
-    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/load', streamsBody: true }, load),
-    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/push' }, push),
+    route('GET', '/swarmd/stacks/{id}/images/platforms', platforms),
+    route('POST', '/swarmd/stacks/{id}/images/offer', offer, { recorded: false }),
+    route('POST', '/swarmd/stacks/{id}/images/load', load, { streamsBody: true }),
+    route('POST', '/swarmd/stacks/{id}/images/push', push),
   ]
 }
 

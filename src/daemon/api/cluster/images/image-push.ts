@@ -9,7 +9,7 @@ import type { StreamAccess } from '../../access/stream-access.ts'
 import { engineImage } from '../../engine/engine-image.ts'
 import { nodeEngine } from '../../engine/node-engine.ts'
 import { type Call, parameter } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { copyImage, type ImageSource, imageSource } from './image-copy.ts'
@@ -28,15 +28,9 @@ export interface Delivery {
 
 export function imagePushRoutes(server: Server): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'POST',
-      path: '/swarmd/images/push',
-      action: 'administer',
-      object: 'image',
-      recorded: true,
-      handle: (call) => push(server, call),
-    },
+    managerRoute('POST', '/swarmd/images/push', { action: 'administer', object: 'image', recorded: true }, (call) =>
+      push(server, call),
+    ),
   ]
 }
 

@@ -8,7 +8,7 @@ import { errorMessage } from '../../../../lib/errors.ts'
 import { findOptional } from '../../../../manager/store/lookup.ts'
 import type { StreamAccess } from '../../access/stream-access.ts'
 import { sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { keepsLogs, nodeName } from './kept-log-streams.ts'
 
@@ -16,13 +16,11 @@ const ANSWER_MS = 15_000
 const NAME_CHARACTERS = 63
 
 export function deleteLogsRoute({ cluster, clock }: ServerContext<StreamAccess>): Route {
-  return {
-    place: 'leader',
-    method: 'DELETE',
-    path: '/swarmd/services/{id}/logs',
-    action: 'administer',
-    object: 'service',
-    handle: async (call, { view }) => {
+  return leaderRoute(
+    'DELETE',
+    '/swarmd/services/{id}/logs',
+    { action: 'administer', object: 'service' },
+    async (call, { view }) => {
       const serviceName = findOptional(view, 'service', call.id)?.spec.Name ?? call.id
       if (serviceName.length > NAME_CHARACTERS)
         throw refusal(`the name of a service has at most ${NAME_CHARACTERS} characters`)
@@ -42,5 +40,5 @@ export function deleteLogsRoute({ cluster, clock }: ServerContext<StreamAccess>)
       const Deleted = counts.reduce((sum, count) => sum + count, 0)
       sendJson(call, 200, { Deleted, Missing: Missing.sort() } satisfies DeletedLogsJson)
     },
-  }
+  )
 }

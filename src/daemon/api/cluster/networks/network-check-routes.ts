@@ -6,7 +6,7 @@ import { sleep } from '../../../../lib/time/clock.ts'
 import { checkResult, planCheck } from '../../../../manager/control/networks/network-check.ts'
 import type { NetworkAccess } from '../../access/network-access.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { type ManagerState, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
@@ -22,22 +22,12 @@ const HINTS: Readonly<Record<string, string>> = {
 
 export function networkCheckRoutes(server: Server): readonly Route[] {
   return [
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/swarmd/network-check',
-      action: 'administer',
-      object: 'network',
-      handle: (call, state) => check(server, call, state),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarmd/network-keys/rotate',
-      action: 'administer',
-      object: 'network',
-      handle: (call) => rotate(server, call),
-    },
+    leaderRoute('GET', '/swarmd/network-check', { action: 'administer', object: 'network' }, (call, state) =>
+      check(server, call, state),
+    ),
+    nodeRoute('POST', '/swarmd/network-keys/rotate', { action: 'administer', object: 'network' }, (call) =>
+      rotate(server, call),
+    ),
   ]
 }
 

@@ -37,7 +37,7 @@ import {
   sendList,
   sendText,
 } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { createNetworkRoute } from './network-create.ts'
@@ -53,46 +53,17 @@ const HIDDEN_NETWORKS: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS
 
 export function networkRoutes(server: Server): readonly Route[] {
   return [
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/networks',
-      action: 'read',
-      object: 'network',
-      handle: (call) => (call.rights.role === 'admin' ? list : listScopedNetworks)(server, call),
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/networks/{id}',
-      action: 'read',
-      object: 'network',
-      handle: (call) => (call.rights.role === 'admin' ? inspect : inspectScopedNetwork)(server, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/networks/prune',
-      action: 'administer',
-      object: 'network',
-      handle: (call) => prune(server, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/networks/create',
-      action: 'deploy',
-      object: 'network',
-      handle: (call) => createNetworkRoute(server, call),
-    },
-    {
-      place: 'node',
-      method: 'DELETE',
-      path: '/networks/{id}',
-      action: 'deploy',
-      object: 'network',
-      handle: (call) => remove(server, call),
-    },
+    nodeRoute('GET', '/networks', { action: 'read', object: 'network' }, (call) =>
+      (call.rights.role === 'admin' ? list : listScopedNetworks)(server, call),
+    ),
+    nodeRoute('GET', '/networks/{id}', { action: 'read', object: 'network' }, (call) =>
+      (call.rights.role === 'admin' ? inspect : inspectScopedNetwork)(server, call),
+    ),
+    nodeRoute('POST', '/networks/prune', { action: 'administer', object: 'network' }, (call) => prune(server, call)),
+    nodeRoute('POST', '/networks/create', { action: 'deploy', object: 'network' }, (call) =>
+      createNetworkRoute(server, call),
+    ),
+    nodeRoute('DELETE', '/networks/{id}', { action: 'deploy', object: 'network' }, (call) => remove(server, call)),
   ]
 }
 

@@ -12,7 +12,7 @@ import {
 } from '../../../../manager/control/users/remote-access.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 
@@ -20,33 +20,14 @@ const PATH = '/swarmd/access'
 
 export function accessRoutes(server: ServerContext): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: PATH,
-      action: 'administer',
-      object: 'user',
-      handle: async (call, { view }) => sendJson(call, 200, listAccess(view, server.clock.wallMs())),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: PATH,
-      action: 'administer',
-      object: 'user',
-      handle: (call) => grant(server, call),
-    },
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: '/swarmd/access/{id}',
-      action: 'administer',
-      object: 'user',
-      handle: async (call, state) => {
-        await revokeAccess(controlOf(server, state, call), call.id)
-        sendEmpty(call, 204)
-      },
-    },
+    managerRoute('GET', PATH, { action: 'administer', object: 'user' }, async (call, { view }) =>
+      sendJson(call, 200, listAccess(view, server.clock.wallMs())),
+    ),
+    nodeRoute('POST', PATH, { action: 'administer', object: 'user' }, (call) => grant(server, call)),
+    leaderRoute('DELETE', '/swarmd/access/{id}', { action: 'administer', object: 'user' }, async (call, state) => {
+      await revokeAccess(controlOf(server, state, call), call.id)
+      sendEmpty(call, 204)
+    }),
   ]
 }
 

@@ -11,7 +11,7 @@ import { type AuditQuery, matchesQuery } from '../../../../manager/audit/matches
 import { compareRecords } from '../../../../manager/audit/surplus.ts'
 import { proposeRecords } from '../../audit/commit-records.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, writeChunk } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { type ManagerState, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
@@ -25,29 +25,16 @@ const recordsDecoder = list(object<Partial<IdentifiedRecord>>({ id: text, user: 
 /** `ownState` returns this node's state with a proposer that does not add an audit record to each transaction. */
 export function auditRoutes(server: ServerContext, ownState: Call['state']): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarmd/audit',
-      action: 'administer',
-      object: 'audit',
-      handle: (call, state) => send(server, call, state),
-    },
-    {
-      // The place is not `leader`, because a follower would then forward a client's request, and the leader would take the client's records
-      // for the follower's own.
-      place: 'node',
-      method: 'POST',
-      path: '/swarmd/audit',
-      action: 'administer',
-      object: 'audit',
-      recorded: false,
-      handle: async (call) => {
-        if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may add audit records')
-        await proposeRecords(requireManager(ownState()), decodeJson(call, recordsDecoder).map(whole))
-        sendEmpty(call, 204)
-      },
-    },
+    managerRoute('GET', '/swarmd/audit', { action: 'administer', object: 'audit' }, (call, state) =>
+      send(server, call, state),
+    ),
+    // This is no `leaderRoute`, because a follower would then forward a client's request, and the leader would take the client's records
+    // for the follower's own.
+    nodeRoute('POST', '/swarmd/audit', { action: 'administer', object: 'audit', recorded: false }, async (call) => {
+      if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may add audit records')
+      await proposeRecords(requireManager(ownState()), decodeJson(call, recordsDecoder).map(whole))
+      sendEmpty(call, 204)
+    }),
   ]
 }
 

@@ -16,7 +16,7 @@ import { redactedText, wholeView } from '../../../../manager/rbac/scoped-view.ts
 import type { ServiceMoves } from '../../../../manager/rebalance/rebalance-plan.ts'
 import { find } from '../../../../manager/store/lookup.ts'
 import { type Call, decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 
@@ -25,39 +25,18 @@ const PATH = '/swarmd/rebalance'
 
 export function rebalanceRoutes(server: ServerContext): readonly Route[] {
   return [
-    {
-      // `?service=` is a name or id and can be repeated; without it, the answer contains all services that were rebalanced before
-      place: 'manager',
-      method: 'GET',
-      path: PATH,
-      action: 'read',
-      object: 'service',
-      handle: async (call, { view }) => {
-        const named = call.query.getAll('service').map((input) => find(view, 'service', input))
-        const services = named.length > 0 ? named : view.list('service')
-        sendJson(call, 200, rebalanceStatus(view, services, server.clock.wallMs()))
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: PATH,
-      action: 'operate',
-      object: 'service',
-      handle: (call, state) => begin(server, call, state),
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: `${PATH}/stop`,
-      action: 'operate',
-      object: 'service',
-      handle: async (call, state) => {
-        const { Services = [] } = decodeJson(call, rebalanceRequestDecoder)
-        for (const service of Services) await stopRebalance(controlOf(server, state, call), service)
-        sendEmpty(call, 204)
-      },
-    },
+    // `?service=` is a name or id and can be repeated; without it, the answer contains all services that were rebalanced before
+    managerRoute('GET', PATH, { action: 'read', object: 'service' }, async (call, { view }) => {
+      const named = call.query.getAll('service').map((input) => find(view, 'service', input))
+      const services = named.length > 0 ? named : view.list('service')
+      sendJson(call, 200, rebalanceStatus(view, services, server.clock.wallMs()))
+    }),
+    leaderRoute('POST', PATH, { action: 'operate', object: 'service' }, (call, state) => begin(server, call, state)),
+    leaderRoute('POST', `${PATH}/stop`, { action: 'operate', object: 'service' }, async (call, state) => {
+      const { Services = [] } = decodeJson(call, rebalanceRequestDecoder)
+      for (const service of Services) await stopRebalance(controlOf(server, state, call), service)
+      sendEmpty(call, 204)
+    }),
   ]
 }
 

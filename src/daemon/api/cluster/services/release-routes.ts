@@ -14,78 +14,48 @@ import { removeHistory, rollBackRelease } from '../../../../manager/control/stac
 import { readingView } from '../../../../manager/rbac/scoped-view.ts'
 import type { StreamAccess } from '../../access/stream-access.ts'
 import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
-import { decodePart, type Route } from '../../http/router.ts'
+import { type ClusterRoute, decodePart, leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { requireBuiltImages } from '../images/lost-images.ts'
 import { checkReleasedNetwork } from '../networks/network-create.ts'
 import { specForVersion } from './spec-versions.ts'
 
-type ClusterRoute = Extract<Route, { readonly place: 'manager' | 'leader' }>
-
 const RELEASES = '/swarmd/stacks/{id}/releases'
 
 export function releaseRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   const routes: readonly ClusterRoute[] = [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: RELEASES,
-      action: 'read',
-      object: 'stack',
-      handle: async (call, { view }) => sendJson(call, 200, historyJson(view, call.id)),
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarmd/stacks/{id}/releases/{number}',
-      action: 'read',
-      object: 'stack',
-      handle: async (call, { view }) => {
+    managerRoute('GET', RELEASES, { action: 'read', object: 'stack' }, async (call, { view }) =>
+      sendJson(call, 200, historyJson(view, call.id)),
+    ),
+    managerRoute(
+      'GET',
+      '/swarmd/stacks/{id}/releases/{number}',
+      { action: 'read', object: 'stack' },
+      async (call, { view }) => {
         const number = decodePart(call.path.slice(call.path.lastIndexOf('/') + 1))
         sendJson(call, 200, releaseJson(view, call.id, number, booleanParameter(call, 'specs')))
       },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: RELEASES,
-      action: 'deploy',
-      object: 'stack',
-      handle: async (call, state) => {
-        const request = decodeJson(call, deployDecoder)
-        const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
-        const context = repeatable(controlOf(server, state, call), call, request)
-        for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
-        answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/swarmd/stacks/{id}/rollback',
-      action: 'operate',
-      object: 'stack',
-      handle: async (call, state) => {
-        const request = decodeJson(call, rollbackDecoder)
-        const context = repeatable(controlOf(server, state, call), call, request)
-        const stored = await rollBackRelease(context, call.caller, call.id, request, (target) =>
-          requireBuiltImages(server, state, target),
-        )
-        answer(call, state, stored)
-      },
-    },
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: RELEASES,
-      action: 'deploy',
-      object: 'stack',
-      handle: async (call, state) => {
-        await removeHistory(controlOf(server, state, call), call.id)
-        sendEmpty(call, 204)
-      },
-    },
+    ),
+    leaderRoute('POST', RELEASES, { action: 'deploy', object: 'stack' }, async (call, state) => {
+      const request = decodeJson(call, deployDecoder)
+      const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
+      const context = repeatable(controlOf(server, state, call), call, request)
+      for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
+      answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
+    }),
+    leaderRoute('POST', '/swarmd/stacks/{id}/rollback', { action: 'operate', object: 'stack' }, async (call, state) => {
+      const request = decodeJson(call, rollbackDecoder)
+      const context = repeatable(controlOf(server, state, call), call, request)
+      const stored = await rollBackRelease(context, call.caller, call.id, request, (target) =>
+        requireBuiltImages(server, state, target),
+      )
+      answer(call, state, stored)
+    }),
+    leaderRoute('DELETE', RELEASES, { action: 'deploy', object: 'stack' }, async (call, state) => {
+      await removeHistory(controlOf(server, state, call), call.id)
+      sendEmpty(call, 204)
+    }),
   ]
   return routes.map(checked)
 }

@@ -38,7 +38,7 @@ import {
   sendList,
   versionParameter,
 } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { deleteLogsRoute } from '../logs/delete-logs-route.ts'
@@ -107,114 +107,57 @@ async function explainNetwork(server: Server, call: Call, error: unknown): Promi
 
 export function serviceRoutes(server: Server): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/services',
-      action: 'read',
-      object: 'service',
-      handle: (call, state) => list(server, call, state),
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/services/create',
-      action: 'deploy',
-      object: 'service',
-      handle: async (call, state) => {
-        const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
-        const { id, warnings } = await createService(controlOf(server, state, call), spec, registryAuth(call)).catch(
-          (error: unknown) => explainNetwork(server, call, error),
-        )
-        const Warnings = [...warnings, ...waitWarnings(call, state, id)]
-        sendJson(call, 201, { ID: id, ...(Warnings.length > 0 ? { Warnings } : {}) })
-      },
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/services/{id}',
-      action: 'read',
-      object: 'service',
-      handle: async (call, state) => {
-        const defaults = booleanParameter(call, 'insertDefaults')
-        const service = find(state.view, 'service', call.id)
-        const encode = call.version < 25 ? encodeLegacyService : defaults ? encodeServiceWithDefaults : encodeService
-        sendJsonText(call, 200, encode(service))
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/services/{id}/update',
-      action: 'operate',
-      object: 'service',
-      handle: async (call, state) => {
-        const { spec, warning } = postedSpec(call, state)
-        const warnings = await updateService(controlOf(server, state, call), {
-          service: call.id,
-          version: versionParameter(call, 'service'),
-          spec,
-          registryAuth: registryAuth(call),
-          registryAuthFrom: parameter(call, 'registryAuthFrom'),
-          rollback: parameter(call, 'rollback'),
-        }).catch((error: unknown) => explainNetwork(server, call, error))
-        const all = [...warnings, ...(warning ? [warning] : []), ...waitWarnings(call, state, call.id)]
-        sendJson(call, 200, { Warnings: all.length > 0 ? all : null })
-      },
-    },
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: '/services/{id}',
-      action: 'deploy',
-      object: 'service',
-      handle: async (call, state) => {
-        await removeService(controlOf(server, state, call), call.id)
-        sendEmpty(call, 200)
-      },
-    },
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/services/{id}/logs',
-      action: 'logs',
-      object: 'service',
-      handle: (call, state) => streamLogs(call, server, state, serviceSource(call, state.view)),
-    },
+    managerRoute('GET', '/services', { action: 'read', object: 'service' }, (call, state) => list(server, call, state)),
+    leaderRoute('POST', '/services/create', { action: 'deploy', object: 'service' }, async (call, state) => {
+      const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
+      const { id, warnings } = await createService(controlOf(server, state, call), spec, registryAuth(call)).catch(
+        (error: unknown) => explainNetwork(server, call, error),
+      )
+      const Warnings = [...warnings, ...waitWarnings(call, state, id)]
+      sendJson(call, 201, { ID: id, ...(Warnings.length > 0 ? { Warnings } : {}) })
+    }),
+    managerRoute('GET', '/services/{id}', { action: 'read', object: 'service' }, async (call, state) => {
+      const defaults = booleanParameter(call, 'insertDefaults')
+      const service = find(state.view, 'service', call.id)
+      const encode = call.version < 25 ? encodeLegacyService : defaults ? encodeServiceWithDefaults : encodeService
+      sendJsonText(call, 200, encode(service))
+    }),
+    leaderRoute('POST', '/services/{id}/update', { action: 'operate', object: 'service' }, async (call, state) => {
+      const { spec, warning } = postedSpec(call, state)
+      const warnings = await updateService(controlOf(server, state, call), {
+        service: call.id,
+        version: versionParameter(call, 'service'),
+        spec,
+        registryAuth: registryAuth(call),
+        registryAuthFrom: parameter(call, 'registryAuthFrom'),
+        rollback: parameter(call, 'rollback'),
+      }).catch((error: unknown) => explainNetwork(server, call, error))
+      const all = [...warnings, ...(warning ? [warning] : []), ...waitWarnings(call, state, call.id)]
+      sendJson(call, 200, { Warnings: all.length > 0 ? all : null })
+    }),
+    leaderRoute('DELETE', '/services/{id}', { action: 'deploy', object: 'service' }, async (call, state) => {
+      await removeService(controlOf(server, state, call), call.id)
+      sendEmpty(call, 200)
+    }),
+    leaderRoute('GET', '/services/{id}/logs', { action: 'logs', object: 'service' }, (call, state) =>
+      streamLogs(call, server, state, serviceSource(call, state.view)),
+    ),
     deleteLogsRoute(server),
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/tasks',
-      action: 'read',
-      object: 'task',
-      handle: async (call, state) => {
-        const tasks = listTasks(state.view, parseFilters(parameter(call, 'filters'), TASK_FILTERS))
-        await sendList(
-          call,
-          server.clock,
-          (function* () {
-            for (const task of tasks) yield encodeTask(state.view, task)
-          })(),
-        )
-      },
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/tasks/{id}',
-      action: 'read',
-      object: 'task',
-      handle: async (call, state) => sendJsonText(call, 200, encodeTask(state.view, find(state.view, 'task', call.id))),
-    },
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/tasks/{id}/logs',
-      action: 'logs',
-      object: 'task',
-      handle: (call, state) => streamLogs(call, server, state, taskSource(call, state.view)),
-    },
+    managerRoute('GET', '/tasks', { action: 'read', object: 'task' }, async (call, state) => {
+      const tasks = listTasks(state.view, parseFilters(parameter(call, 'filters'), TASK_FILTERS))
+      await sendList(
+        call,
+        server.clock,
+        (function* () {
+          for (const task of tasks) yield encodeTask(state.view, task)
+        })(),
+      )
+    }),
+    managerRoute('GET', '/tasks/{id}', { action: 'read', object: 'task' }, async (call, state) =>
+      sendJsonText(call, 200, encodeTask(state.view, find(state.view, 'task', call.id))),
+    ),
+    leaderRoute('GET', '/tasks/{id}/logs', { action: 'logs', object: 'task' }, (call, state) =>
+      streamLogs(call, server, state, taskSource(call, state.view)),
+    ),
   ]
 }

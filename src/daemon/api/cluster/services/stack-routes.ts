@@ -11,31 +11,22 @@ import { authorizePlan } from '../../../../manager/rbac/authorize-plan.ts'
 import { surplusObjects } from '../../../../manager/releases/clean-up.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { type Call, decodeJson, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, type Route } from '../../http/router.ts'
 
 export function stackRoutes(): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'POST',
-      path: '/swarmd/stacks/{id}/plan',
-      action: 'deploy',
-      object: 'stack',
-      recorded: false,
-      handle: async (call, state) => {
+    managerRoute(
+      'POST',
+      '/swarmd/stacks/{id}/plan',
+      { action: 'deploy', object: 'stack', recorded: false },
+      async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
         sendPlan(call, state.view, call.id)
       },
-    },
-    {
-      place: 'manager',
-      method: 'POST',
-      path: '/swarmd/plan',
-      action: 'deploy',
-      object: 'stack',
-      recorded: false,
-      handle: async (call, state) => sendPlan(call, state.view, ANY_STACK),
-    },
+    ),
+    managerRoute('POST', '/swarmd/plan', { action: 'deploy', object: 'stack', recorded: false }, async (call, state) =>
+      sendPlan(call, state.view, ANY_STACK),
+    ),
   ]
 }
 

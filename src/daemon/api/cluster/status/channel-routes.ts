@@ -5,7 +5,7 @@ import { compareText } from '../../../../lib/text/compare-text.ts'
 import { createChannel, muteChannel, removeChannel, testChannel } from '../../../../manager/control/cluster/channels.ts'
 import { httpSender } from '../../../notify/http-sender.ts'
 import { decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 
 const FOR_ADMINS = { action: 'administer', object: 'channel' } as const
@@ -13,61 +13,31 @@ const FOR_ADMINS = { action: 'administer', object: 'channel' } as const
 export function channelRoutes(server: ServerContext): readonly Route[] {
   const { clock } = server
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarmd/channels',
-      ...FOR_ADMINS,
-      handle: async (call, { view }) => {
-        const channels = view.list('channel').toSorted((a, b) => compareText(a.name, b.name))
-        sendJson(
-          call,
-          200,
-          channels.map((channel) => channelJson(channel, clock.wallMs())),
-        )
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/swarmd/channels/create',
-      ...FOR_ADMINS,
-      handle: async (call, state) => {
-        await createChannel(controlOf(server, state, call), decodeJson(call, channelSpecDecoder))
-        sendJson(call, 201, { ID: call.objectId })
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/swarmd/channels/{id}/mute',
-      ...FOR_ADMINS,
-      handle: async (call, state) => {
-        await muteChannel(controlOf(server, state, call), call.id, decodeJson(call, muteDecoder).Seconds ?? 0)
-        sendEmpty(call, 200)
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/swarmd/channels/{id}/test',
-      ...FOR_ADMINS,
-      handle: async (call, state) => {
-        // Confirms the quorum first, because a leader that has lost it must not tell the channel that the cluster is alive.
-        await server.cluster.readIndex()
-        const result = await testChannel(controlOf(server, state, call), call.id, httpSender(clock), call.signal)
-        sendJson(call, 200, { Error: result.kind === 'failed' ? result.error : '' } satisfies TestJson)
-      },
-    },
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: '/swarmd/channels/{id}',
-      ...FOR_ADMINS,
-      handle: async (call, state) => {
-        await removeChannel(controlOf(server, state, call), call.id)
-        sendEmpty(call, 204)
-      },
-    },
+    managerRoute('GET', '/swarmd/channels', FOR_ADMINS, async (call, { view }) => {
+      const channels = view.list('channel').toSorted((a, b) => compareText(a.name, b.name))
+      sendJson(
+        call,
+        200,
+        channels.map((channel) => channelJson(channel, clock.wallMs())),
+      )
+    }),
+    leaderRoute('POST', '/swarmd/channels/create', FOR_ADMINS, async (call, state) => {
+      await createChannel(controlOf(server, state, call), decodeJson(call, channelSpecDecoder))
+      sendJson(call, 201, { ID: call.objectId })
+    }),
+    leaderRoute('POST', '/swarmd/channels/{id}/mute', FOR_ADMINS, async (call, state) => {
+      await muteChannel(controlOf(server, state, call), call.id, decodeJson(call, muteDecoder).Seconds ?? 0)
+      sendEmpty(call, 200)
+    }),
+    leaderRoute('POST', '/swarmd/channels/{id}/test', FOR_ADMINS, async (call, state) => {
+      // Confirms the quorum first, because a leader that has lost it must not tell the channel that the cluster is alive.
+      await server.cluster.readIndex()
+      const result = await testChannel(controlOf(server, state, call), call.id, httpSender(clock), call.signal)
+      sendJson(call, 200, { Error: result.kind === 'failed' ? result.error : '' } satisfies TestJson)
+    }),
+    leaderRoute('DELETE', '/swarmd/channels/{id}', FOR_ADMINS, async (call, state) => {
+      await removeChannel(controlOf(server, state, call), call.id)
+      sendEmpty(call, 204)
+    }),
   ]
 }

@@ -8,7 +8,7 @@ import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import type { StateAccess } from '../../access/state-access.ts'
 import { CURRENT_MS, isCurrent } from '../../authorization/is-current.ts'
 import { type Call, flagParameter, sendJson, writeChunk } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, type Route } from '../../http/router.ts'
 import { type ManagerState, observationOf } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
@@ -18,17 +18,10 @@ const BEAT_MS = 4_000
 
 export function overviewRoutes(server: ServerContext<StateAccess>): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarmd/overview',
-      action: 'read',
-      object: 'service',
-      handle: async (call, state) => {
-        if (flagParameter(call, 'follow')) await follow(server, call, state)
-        else sendJson(call, 200, new Overview(state.view).nextLine(observationOf(state).leaderId))
-      },
-    },
+    managerRoute('GET', '/swarmd/overview', { action: 'read', object: 'service' }, async (call, state) => {
+      if (flagParameter(call, 'follow')) await follow(server, call, state)
+      else sendJson(call, 200, new Overview(state.view).nextLine(observationOf(state).leaderId))
+    }),
   ]
 }
 

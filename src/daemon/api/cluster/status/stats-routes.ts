@@ -9,7 +9,7 @@ import { usageRows } from '../../../../manager/usage/usage-rows.ts'
 import { Limiter } from '../../../../worker/docker/limiter.ts'
 import type { StreamAccess } from '../../access/stream-access.ts'
 import { type Call, parameter, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 
 /** Limit for concurrent stats requests. A node serves a limited number of streams, and some must stay free for logs and `exec`. */
@@ -18,21 +18,14 @@ const REQUESTS_AT_ONCE = 16
 export function statsRoutes({ cluster, clock }: ServerContext<StreamAccess>): readonly Route[] {
   const limiter = new Limiter(REQUESTS_AT_ONCE)
   return [
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/swarmd/stats',
-      action: 'read',
-      object: 'service',
-      handle: async (call, { view }) => {
-        const request = requestOf(call)
-        await limiter.run('begin', async () => {
-          const plan = usagePlan(view, call.rights, request, clock.wallMs())
-          const answers = await collectUsage(plan, { open: cluster.usage.bind(cluster), clock, signal: call.signal })
-          sendJson(call, 200, usageRows(view, plan, answers))
-        })
-      },
-    },
+    leaderRoute('GET', '/swarmd/stats', { action: 'read', object: 'service' }, async (call, { view }) => {
+      const request = requestOf(call)
+      await limiter.run('begin', async () => {
+        const plan = usagePlan(view, call.rights, request, clock.wallMs())
+        const answers = await collectUsage(plan, { open: cluster.usage.bind(cluster), clock, signal: call.signal })
+        sendJson(call, 200, usageRows(view, plan, answers))
+      })
+    }),
   ]
 }
 

@@ -11,7 +11,7 @@ import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { isCurrent } from '../../authorization/is-current.ts'
 import { type Call, parameter, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { nodeRoute, type Route } from '../../http/router.ts'
 import { type ManagerState, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
@@ -20,16 +20,7 @@ const LEADER_WAIT_MS = 3_000
 const WAITS_FOR_A_SLOW_LEADER = 3
 
 export function statusRoutes(server: ServerContext): readonly Route[] {
-  return [
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/swarmd/status',
-      action: 'read',
-      object: 'service',
-      handle: (call) => answer(server, call),
-    },
-  ]
+  return [nodeRoute('GET', '/swarmd/status', { action: 'read', object: 'service' }, (call) => answer(server, call))]
 }
 
 /** The facts for `findProblems`, as this manager knows them. */

@@ -2,7 +2,7 @@
 
 import { CodedError } from '../../../../lib/errors.ts'
 import type { Call } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { nodeRoute, type Route } from '../../http/router.ts'
 
 /** @param bundle creates a .tar.gz; undefined: the route answers 404 */
 export function supportRoutes(bundle: (() => Promise<Buffer>) | undefined): readonly Route[] {
@@ -13,14 +13,6 @@ export function supportRoutes(bundle: (() => Promise<Buffer>) | undefined): read
     response.end(body)
   }
   return [
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/swarmd/support-bundle',
-      action: 'administer',
-      object: 'machine',
-      recorded: true,
-      handle,
-    },
+    nodeRoute('GET', '/swarmd/support-bundle', { action: 'administer', object: 'machine', recorded: true }, handle),
   ]
 }

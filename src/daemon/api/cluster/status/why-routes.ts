@@ -8,7 +8,7 @@ import { whySubject } from '../../../../manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../../../manager/placement/cluster-map.ts'
 import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import { type Call, parameter, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 
@@ -18,14 +18,9 @@ const MAX_LIMIT = 100
 
 export function whyRoutes(server: ServerContext): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarmd/why',
-      action: 'read',
-      object: 'service',
-      handle: (call, state) => answer(server, call, state),
-    },
+    managerRoute('GET', '/swarmd/why', { action: 'read', object: 'service' }, (call, state) =>
+      answer(server, call, state),
+    ),
   ]
 }
 

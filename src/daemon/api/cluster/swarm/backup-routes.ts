@@ -8,7 +8,7 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import { sealedBackup } from '../../../backup/sealed-backup.ts'
 import type { DiskAccess } from '../../access/disk-access.ts'
 import { type Call, parameter, writeChunk } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { snapshotIndex } from './swarm-routes.ts'
@@ -34,28 +34,22 @@ export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): rea
   }
   return [
     // Any manager can answer, so that the leader has less work.
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarmd/backup',
-      action: 'administer',
-      object: 'cluster',
-      recorded: true,
-      handle: (call, { view }) => send(call, () => view),
-    },
+    managerRoute(
+      'GET',
+      '/swarmd/backup',
+      { action: 'administer', object: 'cluster', recorded: true },
+      (call, { view }) => send(call, () => view),
+    ),
     // Snapshots of earlier states are on this manager's disk, so this route also works without a leader, for example after the loss of the
     // quorum.
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/swarmd/snapshots/{id}/backup',
-      action: 'administer',
-      object: 'cluster',
-      recorded: true,
-      handle: (call) => {
+    nodeRoute(
+      'GET',
+      '/swarmd/snapshots/{id}/backup',
+      { action: 'administer', object: 'cluster', recorded: true },
+      (call) => {
         requireManager(call.state())
         return send(call, () => cluster.snapshotState(snapshotIndex(call.id)))
       },
-    },
+    ),
   ]
 }

@@ -6,7 +6,7 @@ import { refusal } from '../../../../api/validation/refusal.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import type { StreamAccess } from '../../access/stream-access.ts'
 import { decodeJson, sendEmpty } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 
 export interface NodeStreamRequest {
@@ -21,20 +21,17 @@ const decoder = object<NodeStreamRequest>({ StreamId: text, NodeId: text, Addres
 
 export function nodeStreamRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   return [
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/swarmd/nodes/{id}/stream',
-      action: 'administer',
-      object: 'node',
-      recorded: false,
-      handle: async (call) => {
+    leaderRoute(
+      'POST',
+      '/swarmd/nodes/{id}/stream',
+      { action: 'administer', object: 'node', recorded: false },
+      async (call) => {
         if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may ask for streams of nodes')
         const { StreamId, NodeId, Address } = decodeJson(call, decoder)
         if (!StreamId || !NodeId || !Address) throw refusal('StreamId, NodeId and Address are required')
         server.cluster.requestTunnel(call.id, StreamId, { nodeId: NodeId, address: Address })
         sendEmpty(call, 204)
       },
-    },
+    ),
   ]
 }

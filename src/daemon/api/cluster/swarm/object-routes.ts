@@ -29,7 +29,7 @@ import {
   sendList,
   versionParameter,
 } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import { observationOf } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 
@@ -39,46 +39,26 @@ import { controlOf, type ServerContext } from '../../server-context.ts'
  */
 export function nodeRoutes(server: ServerContext): readonly Route[] {
   return [
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/nodes',
-      action: 'read',
-      object: 'node',
-      handle: async (call, state) => {
-        const nodes = listNodes(state.view, parseFilters(parameter(call, 'filters'), NODE_FILTERS))
-        const observation = observationOf(state)
-        await sendList(
-          call,
-          server.clock,
-          (function* () {
-            for (const node of nodes) yield encodeNode(node, observation)
-          })(),
-        )
-      },
-    },
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/nodes/{id}',
-      action: 'read',
-      object: 'node',
-      handle: async (call, state) =>
-        sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), observationOf(state))),
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/nodes/{id}/update',
-      action: 'administer',
-      object: 'node',
-      handle: async (call, state) => {
-        const version = versionParameter(call, 'node')
-        const spec = decodeJson(call, nodeSpecDecoder)
-        await updateNode(controlOf(server, state, call), observationOf(state), call.id, version, spec)
-        sendEmpty(call, 200)
-      },
-    },
+    leaderRoute('GET', '/nodes', { action: 'read', object: 'node' }, async (call, state) => {
+      const nodes = listNodes(state.view, parseFilters(parameter(call, 'filters'), NODE_FILTERS))
+      const observation = observationOf(state)
+      await sendList(
+        call,
+        server.clock,
+        (function* () {
+          for (const node of nodes) yield encodeNode(node, observation)
+        })(),
+      )
+    }),
+    leaderRoute('GET', '/nodes/{id}', { action: 'read', object: 'node' }, async (call, state) =>
+      sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), observationOf(state))),
+    ),
+    leaderRoute('POST', '/nodes/{id}/update', { action: 'administer', object: 'node' }, async (call, state) => {
+      const version = versionParameter(call, 'node')
+      const spec = decodeJson(call, nodeSpecDecoder)
+      await updateNode(controlOf(server, state, call), observationOf(state), call.id, version, spec)
+      sendEmpty(call, 200)
+    }),
   ]
 }
 
@@ -102,67 +82,34 @@ function routesOf<K extends 'secret' | 'config', Spec extends SecretSpec | Confi
   { kind, filters, decoder, create, encode }: Collection<K, Spec>,
 ): readonly Route[] {
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: `/${kind}s`,
-      action: 'read',
-      object: kind,
-      handle: async (call, state) => {
-        const objects = listSecretsOrConfigs(state.view, kind, parseFilters(parameter(call, 'filters'), filters))
-        await sendList(
-          call,
-          server.clock,
-          // Configs may be large, so each is encoded only when it is sent.
-          (function* () {
-            for (const object of objects) yield encode(object)
-          })(),
-        )
-      },
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: `/${kind}s/create`,
-      action: 'deploy',
-      object: kind,
-      handle: async (call, state) => {
-        const spec = decodeJson(call, decoder, { untyped: true })
-        templatingSince137(call, kind, spec.Templating)
-        sendJson(call, 201, { ID: await create(controlOf(server, state, call), spec) })
-      },
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: `/${kind}s/{id}`,
-      action: 'read',
-      object: kind,
-      handle: async (call, state) => sendJsonText(call, 200, encode(find(state.view, kind, call.id))),
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: `/${kind}s/{id}/update`,
-      action: 'deploy',
-      object: kind,
-      handle: async (call, state) => {
-        const spec = decodeJson(call, decoder, { untyped: true })
-        await updateLabels(controlOf(server, state, call), kind, call.id, versionParameter(call, kind), spec)
-        sendEmpty(call, 200)
-      },
-    },
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: `/${kind}s/{id}`,
-      action: 'deploy',
-      object: kind,
-      handle: async (call, state) => {
-        await removeUnused(controlOf(server, state, call), kind, call.id)
-        sendEmpty(call, 204)
-      },
-    },
+    managerRoute('GET', `/${kind}s`, { action: 'read', object: kind }, async (call, state) => {
+      const objects = listSecretsOrConfigs(state.view, kind, parseFilters(parameter(call, 'filters'), filters))
+      await sendList(
+        call,
+        server.clock,
+        // Configs may be large, so each is encoded only when it is sent.
+        (function* () {
+          for (const object of objects) yield encode(object)
+        })(),
+      )
+    }),
+    leaderRoute('POST', `/${kind}s/create`, { action: 'deploy', object: kind }, async (call, state) => {
+      const spec = decodeJson(call, decoder, { untyped: true })
+      templatingSince137(call, kind, spec.Templating)
+      sendJson(call, 201, { ID: await create(controlOf(server, state, call), spec) })
+    }),
+    managerRoute('GET', `/${kind}s/{id}`, { action: 'read', object: kind }, async (call, state) =>
+      sendJsonText(call, 200, encode(find(state.view, kind, call.id))),
+    ),
+    leaderRoute('POST', `/${kind}s/{id}/update`, { action: 'deploy', object: kind }, async (call, state) => {
+      const spec = decodeJson(call, decoder, { untyped: true })
+      await updateLabels(controlOf(server, state, call), kind, call.id, versionParameter(call, kind), spec)
+      sendEmpty(call, 200)
+    }),
+    leaderRoute('DELETE', `/${kind}s/{id}`, { action: 'deploy', object: kind }, async (call, state) => {
+      await removeUnused(controlOf(server, state, call), kind, call.id)
+      sendEmpty(call, 204)
+    }),
   ]
 }
 

@@ -6,7 +6,7 @@ import { refusal } from '../../../../api/validation/refusal.ts'
 import { remoteAddress } from '../../../addresses.ts'
 import type { MembershipAccess } from '../../access/membership-access.ts'
 import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { nodeRoute, type Route } from '../../http/router.ts'
 import { isFree, swarmExists } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { refuseEnginesSwarm } from './swarm-routes.ts'
@@ -17,28 +17,18 @@ const rejoinDecoder = object<{ readonly Address?: string }>({ Address: text })
 
 export function restoreRoutes(server: ServerContext<MembershipAccess>): readonly Route[] {
   return [
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarmd/restore',
-      action: 'administer',
-      object: 'machine',
-      maxBodyBytes: MAX_BACKUP_BYTES,
-      handle: (call) => restore(server, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarmd/rejoin',
-      action: 'administer',
-      object: 'machine',
-      handle: async (call) => {
-        const { Address = '' } = decodeJson(call, rejoinDecoder)
-        if (Address === '') throw refusal('the address of a manager is necessary')
-        await server.cluster.rejoin(remoteAddress(Address))
-        sendEmpty(call, 200)
-      },
-    },
+    nodeRoute(
+      'POST',
+      '/swarmd/restore',
+      { action: 'administer', object: 'machine', maxBodyBytes: MAX_BACKUP_BYTES },
+      (call) => restore(server, call),
+    ),
+    nodeRoute('POST', '/swarmd/rejoin', { action: 'administer', object: 'machine' }, async (call) => {
+      const { Address = '' } = decodeJson(call, rejoinDecoder)
+      if (Address === '') throw refusal('the address of a manager is necessary')
+      await server.cluster.rejoin(remoteAddress(Address))
+      sendEmpty(call, 200)
+    }),
   ]
 }
 

@@ -11,7 +11,7 @@ import { volumeHolds } from '../../../../manager/volumes/retirement.ts'
 import type { RetirementAccess } from '../../access/retirement-access.ts'
 import type { VolumeAccess } from '../../access/volume-access.ts'
 import { type Call, flagParameter, sendEmpty, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { type ManagerState, noLeader, notInSwarm, observationOf, requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { awaitRetirement } from './await-retirement.ts'
@@ -20,47 +20,19 @@ type Server = ServerContext<RetirementAccess & VolumeAccess>
 
 export function retirementRoutes(server: Server): readonly Route[] {
   return [
-    {
-      place: 'leader',
-      method: 'GET',
-      path: '/swarmd/nodes/{id}/drain',
-      action: 'administer',
-      object: 'node',
-      handle: async (call, { view }) => {
-        const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
-        const { keeper } = server.cluster.volumeLoops()
-        const Holds = drain.Holds.map((hold) => ({ ...hold, Transfer: keeper.transferOf(hold.ID) }))
-        sendJson(call, 200, { ...drain, Holds })
-      },
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/swarmd/retirement',
-      action: 'administer',
-      object: 'machine',
-      handle: async (call) => {
-        const { cluster } = server
-        // The list is empty unless this node is a worker, because only a worker waits for its volumes before it leaves.
-        sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
-      },
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarm/leave',
-      action: 'administer',
-      object: 'machine',
-      handle: (call) => leave(server, call),
-    },
-    {
-      place: 'node',
-      method: 'DELETE',
-      path: '/nodes/{id}',
-      action: 'administer',
-      object: 'node',
-      handle: (call) => remove(server, call),
-    },
+    leaderRoute('GET', '/swarmd/nodes/{id}/drain', { action: 'administer', object: 'node' }, async (call, { view }) => {
+      const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
+      const { keeper } = server.cluster.volumeLoops()
+      const Holds = drain.Holds.map((hold) => ({ ...hold, Transfer: keeper.transferOf(hold.ID) }))
+      sendJson(call, 200, { ...drain, Holds })
+    }),
+    nodeRoute('GET', '/swarmd/retirement', { action: 'administer', object: 'machine' }, async (call) => {
+      const { cluster } = server
+      // The list is empty unless this node is a worker, because only a worker waits for its volumes before it leaves.
+      sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
+    }),
+    nodeRoute('POST', '/swarm/leave', { action: 'administer', object: 'machine' }, (call) => leave(server, call)),
+    nodeRoute('DELETE', '/nodes/{id}', { action: 'administer', object: 'node' }, (call) => remove(server, call)),
   ]
 }
 

@@ -6,35 +6,21 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import type { StoredSnapshot } from '../../../../raft/raft-storage.ts'
 import type { DiskAccess } from '../../access/disk-access.ts'
 import { sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { snapshotIndex } from './swarm-routes.ts'
 
 export function snapshotRoutes({ cluster }: ServerContext<DiskAccess>): readonly Route[] {
   return [
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/swarmd/snapshots',
-      action: 'administer',
-      object: 'cluster',
-      handle: async (call) => {
-        requireManager(call.state())
-        sendJson(call, 200, cluster.snapshots().map(shown))
-      },
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: '/swarmd/snapshots/{id}',
-      action: 'administer',
-      object: 'cluster',
-      handle: async (call) => {
-        requireManager(call.state())
-        sendJson(call, 200, contents(await cluster.snapshotState(snapshotIndex(call.id))))
-      },
-    },
+    nodeRoute('GET', '/swarmd/snapshots', { action: 'administer', object: 'cluster' }, async (call) => {
+      requireManager(call.state())
+      sendJson(call, 200, cluster.snapshots().map(shown))
+    }),
+    nodeRoute('GET', '/swarmd/snapshots/{id}', { action: 'administer', object: 'cluster' }, async (call) => {
+      requireManager(call.state())
+      sendJson(call, 200, contents(await cluster.snapshotState(snapshotIndex(call.id))))
+    }),
   ]
 }
 

@@ -29,7 +29,7 @@ import {
   sendJsonText,
   versionParameter,
 } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import { isFree, requireManager, swarmExists } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 
@@ -38,77 +38,39 @@ type Server = ServerContext<MembershipAccess & DiskAccess>
 export function swarmRoutes(server: Server): readonly Route[] {
   const { cluster } = server
   return [
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarm',
-      action: 'administer',
-      object: 'cluster',
-      recorded: true,
-      handle: async (call, state) => sendJsonText(call, 200, encodeSwarm(requireCluster(state.view))),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarm/init',
-      action: 'administer',
-      object: 'machine',
-      handle: (call) => init(server, call),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarm/join',
-      action: 'administer',
-      object: 'machine',
-      handle: (call) => join(server, call),
-    },
-    {
-      place: 'leader',
-      method: 'POST',
-      path: '/swarm/update',
-      action: 'administer',
-      object: 'cluster',
-      handle: async (call, state) => {
-        const rotate = {
-          workerToken: booleanParameter(call, 'rotateWorkerToken'),
-          managerToken: booleanParameter(call, 'rotateManagerToken'),
-          unlockKey: booleanParameter(call, 'rotateManagerUnlockKey'),
-        }
-        const version = versionParameter(call, 'swarm')
-        const spec = decodeJson(call, swarmSpecDecoder)
-        const newJoinToken = (digest: string) => cluster.newJoinToken(digest)
-        const control = controlOf(server, state, call)
-        await updateCluster(control, version, spec, rotate, newJoinToken, cluster.externalSigner())
-        sendEmpty(call, 200)
-      },
-    },
-    {
-      place: 'manager',
-      method: 'GET',
-      path: '/swarm/unlockkey',
-      action: 'administer',
-      object: 'cluster',
-      recorded: true,
-      handle: async (call, state) =>
-        sendJson(call, 200, { UnlockKey: showUnlockKey(requireCluster(state.view).unlockKey) }),
-    },
-    {
-      place: 'node',
-      method: 'POST',
-      path: '/swarm/unlock',
-      action: 'administer',
-      object: 'machine',
-      handle: async (call) => {
-        const state = call.state()
-        if (state.kind !== 'locked') {
-          requireManager(state)
-          throw new CodedError('NOT_LOCKED', 'swarm is not locked')
-        }
-        await cluster.unlock(decodeJson(call, unlockDecoder).UnlockKey)
-        sendEmpty(call, 200)
-      },
-    },
+    managerRoute('GET', '/swarm', { action: 'administer', object: 'cluster', recorded: true }, async (call, state) =>
+      sendJsonText(call, 200, encodeSwarm(requireCluster(state.view))),
+    ),
+    nodeRoute('POST', '/swarm/init', { action: 'administer', object: 'machine' }, (call) => init(server, call)),
+    nodeRoute('POST', '/swarm/join', { action: 'administer', object: 'machine' }, (call) => join(server, call)),
+    leaderRoute('POST', '/swarm/update', { action: 'administer', object: 'cluster' }, async (call, state) => {
+      const rotate = {
+        workerToken: booleanParameter(call, 'rotateWorkerToken'),
+        managerToken: booleanParameter(call, 'rotateManagerToken'),
+        unlockKey: booleanParameter(call, 'rotateManagerUnlockKey'),
+      }
+      const version = versionParameter(call, 'swarm')
+      const spec = decodeJson(call, swarmSpecDecoder)
+      const newJoinToken = (digest: string) => cluster.newJoinToken(digest)
+      const control = controlOf(server, state, call)
+      await updateCluster(control, version, spec, rotate, newJoinToken, cluster.externalSigner())
+      sendEmpty(call, 200)
+    }),
+    managerRoute(
+      'GET',
+      '/swarm/unlockkey',
+      { action: 'administer', object: 'cluster', recorded: true },
+      async (call, state) => sendJson(call, 200, { UnlockKey: showUnlockKey(requireCluster(state.view).unlockKey) }),
+    ),
+    nodeRoute('POST', '/swarm/unlock', { action: 'administer', object: 'machine' }, async (call) => {
+      const state = call.state()
+      if (state.kind !== 'locked') {
+        requireManager(state)
+        throw new CodedError('NOT_LOCKED', 'swarm is not locked')
+      }
+      await cluster.unlock(decodeJson(call, unlockDecoder).UnlockKey)
+      sendEmpty(call, 200)
+    }),
   ]
 }
 

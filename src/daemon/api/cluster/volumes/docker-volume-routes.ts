@@ -9,24 +9,18 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import { nodeName } from '../../../../manager/volumes/volume-texts.ts'
 import { passThrough } from '../../engine/pass-through.ts'
 import { type Call, parameter, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { managerState } from '../networks/network-lookup.ts'
 
 export function dockerVolumeRoutes(server: ServerContext): readonly Route[] {
-  const route = (path: string, answer: (view: StoreView, call: Call) => unknown): Route => ({
-    place: 'node',
-    method: 'GET',
-    path,
-    action: 'read',
-    object: 'volume',
-    handle: async (call) => {
+  const route = (path: string, answer: (view: StoreView, call: Call) => unknown): Route =>
+    nodeRoute('GET', path, { action: 'read', object: 'volume' }, async (call) => {
       if (call.rights.role === 'admin') return passThrough(server.engine, call.request, call.response, call.body)
       const { view } = (await managerState(server, call)) ?? requireManager(call.state())
       sendJson(call, 200, answer(view, call))
-    },
-  })
+    })
   return [route('/volumes', list), route('/volumes/{id}', inspect)]
 }
 

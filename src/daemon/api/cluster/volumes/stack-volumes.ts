@@ -13,7 +13,7 @@ import { asList, asObject, asText } from '../../../engine/engine-json.ts'
 import type { StreamAccess } from '../../access/stream-access.ts'
 import type { VolumeAccess } from '../../access/volume-access.ts'
 import { type Call, sendJson } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { maintenanceOf } from './volume-routes.ts'
@@ -32,14 +32,9 @@ interface RemovedVolume {
 
 export function stackVolumeRoutes(server: Server): readonly Route[] {
   return [
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: '/swarmd/stacks/{id}/volumes',
-      action: 'administer',
-      object: 'stack',
-      handle: (call, state) => removeAll(server, call, state),
-    },
+    leaderRoute('DELETE', '/swarmd/stacks/{id}/volumes', { action: 'administer', object: 'stack' }, (call, state) =>
+      removeAll(server, call, state),
+    ),
   ]
 }
 

@@ -21,7 +21,7 @@ import type { VolumeAccess } from '../../access/volume-access.ts'
 import { passThrough } from '../../engine/pass-through.ts'
 import { type Call, parameter, sendJson } from '../../http/call.ts'
 import { callerHeader } from '../../http/caller-header.ts'
-import type { Route } from '../../http/router.ts'
+import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 
 type Server = ServerContext<StreamAccess & VolumeAccess>
@@ -53,44 +53,21 @@ interface Place {
 export function volumeArchiveRoutes(server: Server): readonly Route[] {
   const [path, onNode] = ['/swarmd/volumes/{id}/archive', '/swarmd/node-volumes/{id}/archive']
   return [
-    {
-      place: 'manager',
-      method: 'GET',
+    managerRoute('GET', path, { action: 'administer', object: 'volume', recorded: true }, (call, { view }) =>
+      passOn(server, call, view, backupPlace),
+    ),
+    managerRoute(
+      'PUT',
       path,
-      action: 'administer',
-      object: 'volume',
-      recorded: true,
-      handle: (call, { view }) => passOn(server, call, view, backupPlace),
-    },
-    {
-      place: 'manager',
-      method: 'PUT',
-      path,
-      action: 'administer',
-      object: 'volume',
-      recorded: true,
-      streamsBody: true,
-      handle: (call, { view }) => passOn(server, call, view, restorePlace),
-    },
-    {
-      place: 'node',
-      method: 'GET',
-      path: onNode,
-      action: 'administer',
-      object: 'volume',
-      recorded: true,
-      handle: (call) => backUp(server, call),
-    },
-    {
-      place: 'node',
-      method: 'PUT',
-      path: onNode,
-      action: 'administer',
-      object: 'volume',
-      recorded: true,
-      streamsBody: true,
-      handle: (call) => restore(server, call),
-    },
+      { action: 'administer', object: 'volume', recorded: true, streamsBody: true },
+      (call, { view }) => passOn(server, call, view, restorePlace),
+    ),
+    nodeRoute('GET', onNode, { action: 'administer', object: 'volume', recorded: true }, (call) =>
+      backUp(server, call),
+    ),
+    nodeRoute('PUT', onNode, { action: 'administer', object: 'volume', recorded: true, streamsBody: true }, (call) =>
+      restore(server, call),
+    ),
   ]
 }
 

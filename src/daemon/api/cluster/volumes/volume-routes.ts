@@ -25,7 +25,7 @@ import {
 } from '../../../../manager/control/volumes/volumes.ts'
 import type { VolumeAccess } from '../../access/volume-access.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../../http/call.ts'
-import type { Route } from '../../http/router.ts'
+import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { dockerVolumeRoutes } from './docker-volume-routes.ts'
@@ -45,20 +45,14 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
     path: string,
     action: Action,
     handle: (call: Call, context: MaintenanceContext) => Promise<void>,
-  ): Route => ({
-    place: 'leader',
-    method,
-    path,
-    action,
-    object: 'volume',
-    handle: async (call, state) => {
+  ): Route =>
+    leaderRoute(method, path, { action, object: 'volume' }, async (call, state) => {
       requireVolumeRecords(state.view)
       const context = maintenanceOf(server, state, call)
       // Only admins may refresh, because that makes every node's engine measure its volumes.
       if (flagParameter(call, 'refresh') && call.rights.role === 'admin') await surveyAll(context, SIZE_AGE_MS)
       await handle(call, context)
-    },
-  })
+    })
   return [
     ...dockerVolumeRoutes(server),
     route('GET', '/swarmd/volumes', 'read', list),
