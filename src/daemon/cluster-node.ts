@@ -4,12 +4,11 @@
 import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { BackupState } from '../api/backup/backup-archive.ts'
 import { keptLogSettings, type TaskSocketKind } from '../api/cluster-settings.ts'
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { withVariantNames } from '../api/images/built-image.ts'
 import type { Task } from '../api/objects.ts'
-import type { NodeDescription, SwarmSpec } from '../api/spec.ts'
+import type { NodeDescription } from '../api/spec.ts'
 import { poll } from '../lib/async/poll.ts'
 import { Scope } from '../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
@@ -81,7 +80,6 @@ export class ClusterNode {
   readonly #options: ClusterNodeOptions
   readonly #identity: CurrentIdentity
   readonly #renewer: CertificateRenewer
-  readonly #managerRole: ManagerRole
   readonly #memory: MemoryWatch
   readonly #executor: DockerExecutor
   readonly #agent: Agent
@@ -90,6 +88,7 @@ export class ClusterNode {
   readonly #logs: LogKeeper
   readonly #builtImages: BuiltImageSweep
   #keptImages: readonly string[] | undefined
+  readonly managerRole: ManagerRole
   readonly client: PeerClient
   readonly externalSigner: ExternalSigner
   /** attachments of plain containers (`docker run --network`) to cluster networks */
@@ -120,7 +119,7 @@ export class ClusterNode {
     this.registered = new Promise((resolve) => {
       this.#onRegistered = resolve
     })
-    this.#managerRole = new ManagerRole({
+    this.managerRole = new ManagerRole({
       ...options,
       identity: this.#identity,
       managers: () => this.managers.filter((manager) => manager.nodeId !== this.nodeId),
@@ -129,9 +128,9 @@ export class ClusterNode {
     })
     this.#renewer = new CertificateRenewer({
       identity: this.#identity,
-      save: (renewed, signal) => this.#managerRole.writeWithRetry(() => identityFile.save(renewed), signal),
+      save: (renewed, signal) => this.managerRole.writeWithRetry(() => identityFile.save(renewed), signal),
       managers: () => this.managers.map((manager) => manager.address),
-      issueHere: (csr) => this.#managerRole.renewOwn(csr),
+      issueHere: (csr) => this.managerRole.renewOwn(csr),
       request: (target, request) => this.client.request(target, request),
       clock,
       random,
@@ -219,8 +218,8 @@ export class ClusterNode {
         ...options.describe(described),
         TLSInfo: this.#tlsInfo(),
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
-        ...(this.#managerRole.backups?.problem && { BackupProblem: this.#managerRole.backups.problem }),
-        ...(options.identityFile.unlockKey && clearKeys(this.#managerRole.foldersWithClearKeys())),
+        ...(this.managerRole.backups?.problem && { BackupProblem: this.managerRole.backups.problem }),
+        ...(options.identityFile.unlockKey && clearKeys(this.managerRole.foldersWithClearKeys())),
         ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
         ...this.#memory.description(),
         ...this.#agent.requests.description(),
@@ -260,17 +259,12 @@ export class ClusterNode {
 
   /** This node's manager, once it is a member of the consensus group; undefined before, and on workers. */
   get manager(): Manager | undefined {
-    return this.#managerRole.manager
+    return this.managerRole.manager
   }
 
   /** While the state of this node's manager is damaged: a text for users that says what is wrong and what to do. */
   get damage(): string | undefined {
-    return this.#managerRole.damage
-  }
-
-  /** Whether the encryption of this manager's keys on disk matches the cluster's autolock setting. */
-  get keysAreSettled(): boolean {
-    return this.#managerRole.keysAreSettled
+    return this.managerRole.damage
   }
 
   /** Addresses of managers. The manager that this node is connected to comes first. */
@@ -302,7 +296,7 @@ export class ClusterNode {
       manager: manager && {
         metrics: manager.metrics(),
         raft: manager.status(),
-        backups: this.#managerRole.backups?.facts,
+        backups: this.managerRole.backups?.facts,
       },
     }
   }
@@ -343,28 +337,6 @@ export class ClusterNode {
   }
 
   /**
-   * Creates the manager of a new cluster. Call this before `run`.
-   * @param first the cluster's first state
-   */
-  bootstrap(first: BackupState): Promise<void> {
-    return this.#managerRole.bootstrap(first)
-  }
-
-  /**
-   * Makes this node the only manager of its cluster. Call this before `run`.
-   * @param given new settings of the cluster; those that are empty stay as they are
-   * @param from index of the snapshot to start from; undefined: the newest state
-   */
-  beginAnew(given: SwarmSpec, from: number | undefined): Promise<void> {
-    return this.#managerRole.beginAnew(given, from)
-  }
-
-  /** If the manager's state is damaged, saves its readable part for `beginAnew`. Call this after `run` has ended. */
-  salvage(): Promise<void> {
-    return this.#managerRole.salvage()
-  }
-
-  /**
    * Runs until `signal` aborts.
    * @throws {CodedError} NODE_REMOVED, NODE_CLONED; LISTEN_FAILED; other errors that a manager or worker can not recover from
    */
@@ -374,10 +346,10 @@ export class ClusterNode {
     const scope = new Scope(signal)
     setMaxListeners(0, scope.signal) // more loops listen to the signal than Node.js allows without a warning
     const startManager = (): void => {
-      scope.spawn('manager', (running) => this.#managerRole.run(running))
+      scope.spawn('manager', (running) => this.managerRole.run(running))
       this.#checked.abort()
     }
-    const mayBeClone = this.#managerRole.role === 'manager' && !this.#managerRole.hasManager
+    const mayBeClone = this.managerRole.role === 'manager' && !this.managerRole.hasManager
     scope.spawn('agent', (running) => this.#agent.run({ signal: running, ...(mayBeClone && { startManager }) }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))
@@ -429,11 +401,6 @@ export class ClusterNode {
     return this.#agent.depart()
   }
 
-  /** Leaves the consensus group, if the other managers agree before `signal` aborts. Call this before a manager leaves the cluster. */
-  leaveConsensus(signal: AbortSignal): Promise<void> {
-    return this.#managerRole.leaveConsensus(signal)
-  }
-
   /**
    * Tells the managers that this node leaves the cluster, so that they mark it down and move its tasks at once. Call this before the signal
    * of `run` aborts.
@@ -460,7 +427,7 @@ export class ClusterNode {
     return {
       dial: (options) => {
         const isOwn =
-          this.#managerRole.hasManager && (options.address === advertiseAddress || options.nodeId === this.nodeId)
+          this.managerRole.hasManager && (options.address === advertiseAddress || options.nodeId === this.nodeId)
         return dialer.dial(isOwn ? { ...options, address: localAddress(listenAddress) } : options)
       },
     }
@@ -500,7 +467,7 @@ export class ClusterNode {
     this.#keptImages = keptImages
     this.#logs.set(message.keptLogs ?? keptLogSettings(undefined))
     this.#cleanUp.set(cleanUp, keptImages && withVariantNames(keptImages))
-    if (role === this.#managerRole.role && this.#hasTrust(message)) return
+    if (role === this.managerRole.role && this.#hasTrust(message)) return
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')
     this.#renewer.requestRenewal()
   }

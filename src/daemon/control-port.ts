@@ -128,12 +128,9 @@ export class ControlPort {
     }
   }
 
-  /** Serves HTTP requests whose path begins with `prefix`; the longest prefix wins. @returns a function that stops serving */
-  onRequest(prefix: string, access: Access | 'anyone', handler: RequestHandler): () => void {
+  /** Serves HTTP requests whose path begins with `prefix`; the longest prefix wins. */
+  onRequest(prefix: string, access: Access | 'anyone', handler: RequestHandler): void {
     this.#requests.set(prefix, { access, handler })
-    return () => {
-      if (this.#requests.get(prefix)?.handler === handler) this.#requests.delete(prefix)
-    }
   }
 
   /**
@@ -254,13 +251,11 @@ export class ControlPort {
   #onRequest(message: IncomingMessage, response: ServerResponse): void {
     const route = this.#route(message)
     const socket = message.socket as TLSSocket
-    const admitted = route ? this.#admit(socket, route.access) : { refusal: notServed(message) }
-    if (!route || 'refusal' in admitted) {
-      this.#answerRefusal(message, response, 'refusal' in admitted ? admitted.refusal : notServed(message))
-      return
-    }
+    if (!route) return this.#answerRefusal(message, response, notServed(message))
+    const admitted = this.#admit(socket, route.access)
+    if ('refusal' in admitted) return this.#answerRefusal(message, response, admitted.refusal)
     this.#use(socket, admitted.identity, route.access)
-    this.#run(
+    void this.#run(
       message,
       () => route.handler.request(message, response, admitted.identity),
       () => {
@@ -284,7 +279,7 @@ export class ControlPort {
     if (connection && identity) this.#accept(message, socket, head, identity, connection)
     else if (route) {
       this.#use(socket, identity, route.access)
-      this.#run(
+      void this.#run(
         message,
         () => route.handler.upgrade?.(message, socket, head, identity),
         () => socket.destroy(),
@@ -311,16 +306,13 @@ export class ControlPort {
     if (identity && access !== 'anyone') this.#liveOf(identity.nodeId).sockets.set(socket, access)
   }
 
-  #run(message: IncomingMessage, work: () => void | Promise<void>, fail: () => void): void {
-    const run = async () => {
-      try {
-        await work()
-      } catch (error) {
-        this.#log.error({ path: pathOf(message), reason: errorMessage(error) }, 'control port: request failed')
-        fail()
-      }
+  async #run(message: IncomingMessage, work: () => void | Promise<void>, fail: () => void): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      this.#log.error({ path: pathOf(message), reason: errorMessage(error) }, 'control port: request failed')
+      fail()
     }
-    void run()
   }
 
   #route(message: IncomingMessage): Route | undefined {

@@ -73,13 +73,13 @@ export interface LocalManagerOptions {
 
 export class LocalManager {
   readonly manager: Manager
+  readonly member: ConsensusMember
   readonly backups: ScheduledBackups
   readonly #options: LocalManagerOptions
   readonly #transport: ConnectionRaftTransport
   readonly #port: ControlPort
   readonly #client: PeerClient
   readonly #autolock: Autolock
-  readonly #member: ConsensusMember
   readonly #authority: CertificateAuthority
   #listening = false
 
@@ -117,7 +117,7 @@ export class LocalManager {
       random,
       log,
     })
-    this.#member = new ConsensusMember({
+    this.member = new ConsensusMember({
       manager: this.manager,
       raftId: membership.raftId,
       address: membership.advertiseAddress,
@@ -229,7 +229,7 @@ export class LocalManager {
     ]
     if (!this.#listening) await this.listen()
     scope.spawn('manager', (running) => this.manager.run({ signal: running }))
-    scope.spawn('membership', (running) => this.#member.keep(running))
+    scope.spawn('membership', (running) => this.member.keep(running))
     scope.spawn('own log', () => this.#requireOwnLog())
     scope.spawn('autolock', (running) => this.#autolock.follow(this.manager, running))
     scope.spawn('backups', async (running) => {
@@ -237,7 +237,7 @@ export class LocalManager {
       await this.backups.run(running)
     })
     const handOver = async (): Promise<void> => {
-      await this.#member.handOver()
+      await this.member.handOver()
       stop.abort()
     }
     signal.addEventListener('abort', () => void handOver(), { once: true })
@@ -250,16 +250,6 @@ export class LocalManager {
       this.#client.close()
       await this.#port.close()
     }
-  }
-
-  /** Resolves when this manager is a member of the consensus group: see `ConsensusMember.join`. */
-  joinConsensus(signal: AbortSignal): Promise<void> {
-    return this.#member.join(signal)
-  }
-
-  /** Leaves the consensus group: see `ConsensusMember.leave`. */
-  leaveConsensus(signal: AbortSignal): Promise<void> {
-    return this.#member.leave(signal)
   }
 
   /**

@@ -21,7 +21,7 @@ import { joinHostPort } from './addresses.ts'
 import { ApiServer } from './api/api-server.ts'
 import { AccessGuard } from './api/authorization/access-guard.ts'
 import { refuseEnginesSwarm } from './api/cluster/swarm/swarm-routes.ts'
-import type { ListenAddress } from './api/http/connections.ts'
+import { addressText, type ListenAddress } from './api/http/connections.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { engineFolders } from './disk/engine-folders.ts'
@@ -83,8 +83,7 @@ function describer(options: DaemonOptions): (engine: NodeDescription) => NodeDes
 async function listen(server: ApiServer, address: ListenAddress, group: number | undefined, log: Log): Promise<void> {
   if (address.kind === 'unix') await mkdir(dirname(address.path), { recursive: true, mode: 0o755 })
   await server.listen(address.kind === 'unix' && group !== undefined ? { ...address, groupId: group } : address)
-  const where = address.kind === 'unix' ? `unix://${address.path}` : `tcp://${address.host}:${address.port}`
-  log.info({ address: where }, 'serving the API')
+  log.info({ address: addressText(address) }, 'serving the API')
 }
 
 function warnOfOpenAddress(address: ListenAddress, tls: ApiTls, log: Log): void {

@@ -140,9 +140,9 @@ export class ManagerRole {
     }
   }
 
-  /** Leaves the consensus group, if the other managers agree before `signal` aborts. */
+  /** Leaves the consensus group, if the other managers agree before `signal` aborts. Call this before a manager leaves the cluster. */
   async leaveConsensus(signal: AbortSignal): Promise<void> {
-    await this.#local?.leaveConsensus(signal)
+    await this.#local?.member.leave(signal)
   }
 
   /**
@@ -275,7 +275,7 @@ export class ManagerRole {
   async #joinConsensus(local: LocalManager, signal: AbortSignal): Promise<void> {
     const { log } = this.#options
     try {
-      await local.joinConsensus(signal)
+      await local.member.join(signal)
     } catch (error) {
       if (errorCode(error) === 'FEATURE_LEVEL') throw error
       log.warn({ code: errorCode(error), reason: errorMessage(error) }, 'could not join the consensus group')

@@ -3,11 +3,15 @@
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 
-export interface InitRequest {
+interface NodeRequest {
   /** host[:port] or interface[:port]; '' means the default */
   readonly listenAddress: string
   readonly advertiseAddress: string
   readonly dataPathAddress: string
+  readonly availability: 'active' | 'pause' | 'drain'
+}
+
+export interface InitRequest extends NodeRequest {
   /** UDP port of the tunnels between nodes; 0 means the default, 4789 */
   readonly dataPathPort: number
   readonly defaultAddressPools: readonly string[]
@@ -16,29 +20,19 @@ export interface InitRequest {
   readonly forceNewCluster: boolean
   /** With forceNewCluster: index of the snapshot to start from; undefined: the newest state. */
   readonly fromSnapshot?: number | undefined
-  readonly availability: 'active' | 'pause' | 'drain'
   /** the spec with defaults filled in */
   readonly spec: SwarmSpec
   /** the spec as the client sent it, without defaults. With forceNewCluster, only the settings in it are changed. */
   readonly given: SwarmSpec
 }
 
-export interface JoinRequest {
-  readonly listenAddress: string
-  readonly advertiseAddress: string
-  readonly dataPathAddress: string
+export interface JoinRequest extends NodeRequest {
   readonly remoteAddresses: readonly string[]
   readonly joinToken: string
-  readonly availability: 'active' | 'pause' | 'drain'
 }
 
 /** Request of `swarm init --from-backup`. */
-export interface RestoreRequest {
-  /** The three addresses have the same form as in InitRequest. */
-  readonly listenAddress: string
-  readonly advertiseAddress: string
-  readonly dataPathAddress: string
-  readonly availability: 'active' | 'pause' | 'drain'
+export interface RestoreRequest extends NodeRequest {
   readonly backup: BackupState
   /** How much time the nodes in the backup have to connect to this manager, before their tasks are started elsewhere. */
   readonly awaitNodesMs: number

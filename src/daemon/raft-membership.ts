@@ -31,9 +31,8 @@ function parseRequest(body: Buffer): MemberCallRequest {
   throw new CodedError('MALFORMED', 'malformed member request')
 }
 
-/** Serves the requests below `/member/`. @returns a function that stops serving them */
-export function serveMembers(port: ControlPort, manager: Manager): () => void {
-  return port.onRequest(PREFIX, 'manager', {
+export function serveMembers(port: ControlPort, manager: Manager): void {
+  port.onRequest(PREFIX, 'manager', {
     request: async (message, response, client) => {
       let status = 200
       let reply: unknown = {}

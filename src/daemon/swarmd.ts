@@ -14,8 +14,7 @@ import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import { LevelWorkerStorage } from '../worker/storage/level-worker-storage.ts'
 import { AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, machineAddresses, type NodeAddresses } from './addresses.ts'
-import type { ClusterState } from './api/node-state.ts'
-import { notInSwarm, notManager, swarmExists } from './api/node-state.ts'
+import { type ClusterState, notInSwarm, notManager, swarmExists } from './api/node-state.ts'
 import { restoredNode } from './backup/restored-node.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { EarlierState } from './earlier-state.ts'
@@ -278,8 +277,8 @@ export class Swarmd {
     const membership = newMembership(addresses, managers, newRaftId(nodeId, random))
     const node = this.#newNode(identity, membership)
     try {
-      await running.salvage()
-      await node.beginAnew(request.given, request.fromSnapshot)
+      await running.managerRole.salvage()
+      await node.managerRole.beginAnew(request.given, request.fromSnapshot)
     } catch (error) {
       log.error({ code: errorCode(error), reason: errorMessage(error) }, 'force-new-cluster failed')
       this.#runner.start(this.#newNode(identity, before))
@@ -372,10 +371,13 @@ export class Swarmd {
       await this.#identityFile.save(identity)
       await this.#membershipFile.write(membership)
       const node = this.#newNode(identity, membership)
-      if ('first' in how) await node.bootstrap(how.first)
+      if ('first' in how) await node.managerRole.bootstrap(how.first)
       this.#runner.start(node)
       if ('first' in how)
-        await this.#runner.waitUntil(() => node.manager?.isLeader === true && node.keysAreSettled, INIT_TIMEOUT_MS)
+        await this.#runner.waitUntil(
+          () => node.manager?.isLeader === true && node.managerRole.keysAreSettled,
+          INIT_TIMEOUT_MS,
+        )
       else await this.#runner.waitUntil(() => how.role === 'worker' || node.manager !== undefined, JOIN_TIMEOUT_MS)
       await Promise.race([node.registered, sleep(this.#options.clock, REGISTER_TIMEOUT_MS)])
     } catch (error) {
@@ -435,7 +437,7 @@ export class Swarmd {
   async #leaveConsensus(node: ClusterNode): Promise<void> {
     const { clock, log } = this.#options
     try {
-      await withinTime(clock, RESIGN_TIMEOUT_MS, undefined, (limit) => node.leaveConsensus(limit))
+      await withinTime(clock, RESIGN_TIMEOUT_MS, undefined, (limit) => node.managerRole.leaveConsensus(limit))
     } catch (error) {
       log.warn({ reason: errorMessage(error) }, 'could not leave the consensus group; leaving the swarm without it')
     }

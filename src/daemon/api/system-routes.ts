@@ -13,7 +13,7 @@ import { streamScopedEvents } from './cluster/status/scoped-events.ts'
 import { enginesSwarmProblem } from './cluster/swarm/swarm-routes.ts'
 import { unlessAbsent } from './engine/absent-engine.ts'
 import { streamEvents } from './engine/events-route.ts'
-import { type Call, sendJson, sendJsonText, sendText } from './http/call.ts'
+import { type Call, sendAnswer, sendJson, sendJsonText, sendText } from './http/call.ts'
 import { nodeRoute, type Route } from './http/router.ts'
 import {
   type ClusterState,
@@ -62,7 +62,7 @@ async function fromEngine({ engine }: Server, call: Call, path: string) {
   if (answer === undefined) return {}
   const body = parseJson(answer.body)
   if (answer.status === 200 && body !== undefined) return asObject(body)
-  sendText(call, answer.status, 'application/json', answer.body)
+  sendAnswer(call, answer)
   return undefined
 }
 

@@ -1,10 +1,11 @@
 // Every manager writes its own backups, on the schedule in the cluster's settings. So the loss of one manager's disk does not matter.
 
-import { readdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BackupSettings, backupSettings } from '../../api/cluster-settings.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { makeFolderDurably, writeFileDurably } from '../../lib/files/durable-file.ts'
+import { namesIn } from '../../lib/files/names-in.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
@@ -154,13 +155,7 @@ export class ScheduledBackups {
 
   /** This manager's backups, oldest first. Other managers may write to the same folder. */
   async #files(folder: string): Promise<readonly BackupFile[]> {
-    let names: readonly string[] = []
-    try {
-      names = await readdir(folder)
-    } catch (error) {
-      if (errorCode(error) !== 'ENOENT') throw error
-    }
-    const own = names.flatMap((name) => {
+    const own = (await namesIn(folder)).flatMap((name) => {
       const wallMs = timeOf(name, this.#options.nodeId)
       return wallMs === undefined ? [] : [{ name, wallMs }]
     })

@@ -1,6 +1,7 @@
 // On each node that uses a cluster network, Docker Engine has a network of its own for it: the node's "part" of the cluster network. This
 // file finds the parts in the engine's list of networks, including hidden networks that only swarmd uses.
 
+import { CodedError } from '../../lib/errors.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID } from '../../overlay/records/driver-options.ts'
 import { unlessRefused } from '../../worker/docker/docker-over.ts'
@@ -100,4 +101,8 @@ export class NetworkParts {
     for (const network of networks) this.#known.set(asText(network.Id), networkPartOf(network))
     return networks.flatMap((network) => networkPartOf(network) ?? [])
   }
+}
+
+export function noSuchNetwork(term: string): CodedError {
+  return new CodedError('NO_SUCH_OBJECT', `network ${term} not found`, { details: { kind: 'network', input: term } })
 }

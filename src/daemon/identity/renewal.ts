@@ -161,14 +161,7 @@ export class CertificateRenewer {
   async #rest(delayMs: number, signal: AbortSignal): Promise<void> {
     const woken = new AbortController()
     this.#wake = () => woken.abort()
-    const stop = () => woken.abort()
-    signal.addEventListener('abort', stop, { once: true })
-    try {
-      if (!this.#asked && !signal.aborted) await sleep(this.#options.clock, delayMs, woken.signal)
-    } finally {
-      signal.removeEventListener('abort', stop)
-      this.#wake = () => {}
-    }
+    if (!this.#asked && !signal.aborted) await sleep(this.#options.clock, delayMs, signal, woken.signal)
   }
 }
 

@@ -3,6 +3,7 @@
 import type { Steps } from '../../lib/async/slices.ts'
 import type { Histogram } from '../../lib/collections/histogram.ts'
 import type { LoopDelay } from '../../lib/process/loop-delay.ts'
+import type { ManagerMetrics } from '../../manager/manager.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import type { Sample } from './node-facts.ts'
 
@@ -41,6 +42,10 @@ export type Metric = Named &
         readonly read: (scrape: Scrape) => readonly LabeledHistogram[]
       }
   )
+
+export function managerOf({ membership }: Scrape): ManagerMetrics | undefined {
+  return membership?.manager?.metrics
+}
 
 /** The store, if this manager has a leader. A partitioned manager would report outdated values that contradict the other managers. */
 export function currentView({ state }: Scrape): StoreView | undefined {

@@ -3,12 +3,11 @@
 import { OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { VERSION } from '../../lib/version.ts'
 import { REFUSALS } from '../../manager/loop/keyed-loop.ts'
-import type { ManagerMetrics } from '../../manager/manager.ts'
-import { nodeOfRaftId } from '../../manager/manager.ts'
+import { type ManagerMetrics, nodeOfRaftId } from '../../manager/manager.ts'
 import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import { JOB_METRICS } from './job-metrics.ts'
-import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
+import { each, type Metric, managerOf, one, type Reading, type Scrape } from './metric.ts'
 import { PROBLEM_METRICS } from './problem-metrics.ts'
 import { readinessOf } from './readiness.ts'
 import { RELEASE_METRICS } from './release-metrics.ts'
@@ -16,10 +15,6 @@ import { ROUTE_METRICS } from './route-metrics.ts'
 import { SERVICE_METRICS } from './service-metrics.ts'
 import { USAGE_METRICS } from './usage-metrics.ts'
 import { VOLUME_METRICS } from './volume-metrics.ts'
-
-function managerOf({ membership }: Scrape): ManagerMetrics | undefined {
-  return membership?.manager?.metrics
-}
 
 function raftOf({ membership }: Scrape): RaftNodeStatus | undefined {
   return membership?.manager?.raft

@@ -32,8 +32,8 @@ function clusterReasons({ state, membership }: Pick<Sample, 'state' | 'membershi
       const reasons = sessionReasons(membership)
       if (!raft) return ['manager: the state is being recovered from disk', ...reasons]
       if (!raft.leader) reasons.push('manager: the managers have no leader')
-      else if (state.isLeader || raft.applied >= raft.commit) return reasons
-      else reasons.push(`manager: applied ${raft.applied} of ${raft.commit} committed entries`)
+      else if (!state.isLeader && raft.applied < raft.commit)
+        reasons.push(`manager: applied ${raft.applied} of ${raft.commit} committed entries`)
       return reasons
     }
   }

@@ -1,40 +1,18 @@
 // Metrics that dockerd has in Swarm mode, with the same names, so that dashboards and alerts for Docker Swarm keep working. Metrics of
 // things that do not exist here (locks of Swarm's store) are left out.
 
-import type { NodeState, TaskState } from '../../api/spec.ts'
-import type { ManagerMetrics } from '../../manager/manager.ts'
+import { type NodeState, TASK_STATES } from '../../api/spec.ts'
 import type { StoreView } from '../../manager/store/types.ts'
-import { each, type Metric, one, type Scrape } from './metric.ts'
+import { each, type Metric, managerOf, one, type Scrape } from './metric.ts'
 
 const NODE_STATES: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']
-
-const TASK_STATES: readonly TaskState[] = [
-  'new',
-  'pending',
-  'assigned',
-  'accepted',
-  'preparing',
-  'ready',
-  'starting',
-  'running',
-  'complete',
-  'shutdown',
-  'failed',
-  'rejected',
-  'remove',
-  'orphaned',
-]
 
 function viewOf({ state }: Scrape): StoreView | undefined {
   return state.kind === 'manager' ? state.view : undefined
 }
 
-function managerOf({ membership }: Scrape): ManagerMetrics | undefined {
-  return membership?.manager?.metrics
-}
-
 /** Counts the objects in each state. States without objects are included with 0, so that their time series have no gaps. */
-function byState<T extends string>(states: readonly T[], found: Iterable<T>): Map<string, number> {
+function byState(states: readonly string[], found: Iterable<string>): Map<string, number> {
   const counts = new Map<string, number>(states.map((state) => [state, 0]))
   for (const state of found) counts.set(state, (counts.get(state) ?? 0) + 1)
   return counts
@@ -81,7 +59,7 @@ export const SWARM_METRICS: readonly Metric[] = [
     labels: ['state'],
     read: (scrape) => {
       const view = viewOf(scrape)
-      return view ? each('state', byState<string>(NODE_STATES, statesOf(view, 'node'))) : []
+      return view ? each('state', byState(NODE_STATES, statesOf(view, 'node'))) : []
     },
   },
   {
@@ -91,7 +69,7 @@ export const SWARM_METRICS: readonly Metric[] = [
     labels: ['state'],
     read: (scrape) => {
       const view = viewOf(scrape)
-      return view ? each('state', byState<string>(TASK_STATES, statesOf(view, 'task'))) : []
+      return view ? each('state', byState(Object.keys(TASK_STATES), statesOf(view, 'task'))) : []
     },
   },
   total('service'),

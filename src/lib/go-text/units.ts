@@ -2,7 +2,7 @@
 // ("2 hours", "1.5GiB").
 
 import { quote, significant } from './fmt.ts'
-import { ValueError } from './strconv.ts'
+import { parseFloat64, ValueError } from './strconv.ts'
 
 const NANOSECONDS: Readonly<Record<string, bigint>> = {
   ns: 1n,
@@ -115,10 +115,7 @@ export function parseBytes(text: string): number {
   if (end === -1) throw new ValueError(`invalid size: '${text}'`)
   const number = text[end] === ' ' ? text.slice(0, end) : text.slice(0, end + 1)
   const suffix = text.slice(end + 1).toLowerCase()
-  if (!/^[+-]?([0-9]+(?:\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?$/.test(number)) {
-    throw new ValueError(`strconv.ParseFloat: parsing ${quote(number)}: invalid syntax`)
-  }
-  const size = Number(number)
+  const size = parseFloat64(number)
   if (size < 0) throw new ValueError(`invalid size: '${text}'`)
   if (suffix === '' || suffix === 'b') return Math.trunc(size)
   if (!/^[kmgtp](b|ib)?$/.test(suffix)) {

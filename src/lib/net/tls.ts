@@ -321,26 +321,20 @@ export function clientOf(socket: TLSSocket, clusterId: string): Client {
   if (!socket.authorized) {
     // `authorizationError` is declared as an Error, but all versions of Node.js set it to a string.
     const code = String(socket.authorizationError)
-    if (code === 'CERT_HAS_EXPIRED')
-      return { kind: 'untrusted', reason: 'expired', message: `the certificate expired at ${certificate.validTo}` }
+    if (code === 'CERT_HAS_EXPIRED') return untrusted(`the certificate expired at ${certificate.validTo}`, 'expired')
     if (code === 'CERT_NOT_YET_VALID')
-      return {
-        kind: 'untrusted',
-        reason: 'expired',
-        message: `the certificate is valid only from ${certificate.validFrom}`,
-      }
-    return {
-      kind: 'untrusted',
-      reason: 'untrusted',
-      message: `the certificate is not trusted by this cluster (${code})`,
-    }
+      return untrusted(`the certificate is valid only from ${certificate.validFrom}`, 'expired')
+    return untrusted(`the certificate is not trusted by this cluster (${code})`)
   }
   try {
     const identity = nodeIdentity(certificate)
-    if (identity.clusterId !== clusterId)
-      return { kind: 'untrusted', reason: 'untrusted', message: 'the certificate belongs to another cluster' }
+    if (identity.clusterId !== clusterId) return untrusted('the certificate belongs to another cluster')
     return { kind: 'node', identity, expiresMs: Date.parse(certificate.validTo) }
   } catch (error) {
-    return { kind: 'untrusted', reason: 'untrusted', message: errorMessage(error) }
+    return untrusted(errorMessage(error))
   }
+}
+
+function untrusted(message: string, reason: 'expired' | 'untrusted' = 'untrusted'): Client {
+  return { kind: 'untrusted', reason, message }
 }

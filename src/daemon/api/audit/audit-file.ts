@@ -4,6 +4,7 @@
 import { type AuditLine, type IdentifiedRecord, lineOf } from '../../../api/audit.ts'
 import type { Audit, Cluster } from '../../../api/objects.ts'
 import { Mutex } from '../../../lib/async/mutex.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -165,9 +166,5 @@ function unwritten(
 
 /** Parses a line of the audit file; undefined if the line is missing or damaged. */
 function placeOf(line: string | undefined): Place | undefined {
-  try {
-    return line === undefined ? undefined : (JSON.parse(line) as Place)
-  } catch {
-    return undefined
-  }
+  return tryJson(line ?? '') as Place | undefined
 }

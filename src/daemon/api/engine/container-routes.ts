@@ -1,9 +1,10 @@
 // Lists and inspects the engine's containers. Their networks are shown with the names and ids that they have in the cluster.
 
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
+import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
 import { asList, asObject, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import type { NetworkParts } from '../../engine/network-parts.ts'
-import { type Call, sendJson, sendText } from '../http/call.ts'
+import { type Call, sendAnswer, sendJson } from '../http/call.ts'
 import { nodeRoute, type Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
 import { ExposedPorts, withExposedPorts } from './exposed-ports.ts'
@@ -40,11 +41,9 @@ async function list(server: ServerContext, exposed: ExposedPorts, call: Call): P
     }),
   )
   const isSame = wanted === containers && shown.every((container, at) => container === containers[at])
-  if (isSame) sendText(call, answer.status, 'application/json', answer.body)
+  if (isSame) sendAnswer(call, answer)
   else sendJson(call, 200, shown)
 }
-
-const TASK_LABEL = 'com.docker.swarm.task.id'
 
 /**
  * The value of the client's filter `is-task`. undefined if it is absent or invalid: the engine then gets the filter as
@@ -72,7 +71,7 @@ function withTaskFilter(query: URLSearchParams): URLSearchParams {
   if (wanted === undefined) return query
   const filters = new Map(parseFilters(query.get('filters') ?? ''))
   filters.delete('is-task')
-  if (wanted) filters.set('label', [...(filters.get('label') ?? []), TASK_LABEL])
+  if (wanted) filters.set('label', [...(filters.get('label') ?? []), TASK_ID_LABEL])
   const changed = new URLSearchParams(query)
   changed.set('filters', filterText(filters))
   if (!wanted && Number(changed.get('limit') ?? 0) > 0) {
@@ -85,7 +84,7 @@ function withTaskFilter(query: URLSearchParams): URLSearchParams {
 }
 
 function withoutTasks(containers: readonly JsonObject[], query: URLSearchParams): readonly JsonObject[] {
-  const plain = containers.filter(({ Labels }) => asObject(Labels)[TASK_LABEL] === undefined)
+  const plain = containers.filter(({ Labels }) => asObject(Labels)[TASK_ID_LABEL] === undefined)
   const limit = Number(query.get('limit') ?? 0)
   return limit > 0 ? plain.slice(0, limit) : plain
 }
@@ -99,7 +98,7 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
   const isExposed = asObject(container.State).Running === true && isOnCluster(container, names)
   const shown = isExposed ? withExposedPorts(named) : named
   // If nothing has changed, the engine's own text is sent, because JSON.parse would round large numbers.
-  if (shown === container) sendText(call, answer.status, 'application/json', answer.body)
+  if (shown === container) sendAnswer(call, answer)
   else sendJson(call, 200, shown)
 }
 

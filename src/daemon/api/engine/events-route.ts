@@ -9,7 +9,7 @@ import { type Filters, parseFilters } from '../../../manager/control/filters.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import type { EventHub } from '../event-hub.ts'
-import { breakOff, type Call, parameter, sendText } from '../http/call.ts'
+import { breakOff, type Call, parameter, sendAnswer, sendText } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
 import type { ServerContext } from '../server-context.ts'
 import { engineSearch } from './container-routes.ts'
@@ -71,6 +71,10 @@ export function timeOf(line: string): bigint {
   return BigInt(/"timeNano":(\d+)/.exec(line)?.[1] ?? 0)
 }
 
+export function linesOf(text: string): readonly string[] {
+  return text.split('\n').filter((line) => line.trim() !== '')
+}
+
 export function inOrder(lines: readonly string[]): readonly string[] {
   return lines
     .map((line) => ({ line, time: timeOf(line) }))
@@ -82,15 +86,8 @@ export function inOrder(lines: readonly string[]): readonly string[] {
 async function past(server: ServerContext, call: Call, path: string, filters: Filters, span: Span): Promise<void> {
   const { engine, events: hub } = server
   const answer = await engine.get(path)
-  if (answer.status !== 200) {
-    sendText(call, answer.status, 'application/json', answer.body)
-    return
-  }
-  const shown = await shownLines(
-    server,
-    call,
-    answer.body.split('\n').filter((line) => line.trim() !== ''),
-  )
+  if (answer.status !== 200) return sendAnswer(call, answer)
+  const shown = await shownLines(server, call, linesOf(answer.body))
   const own = recorded(hub, filters, span).map((event) => encodeEvent(event).trimEnd())
   const lines = inOrder([...shown, ...own])
   const { contentType, encode } = eventFormat(call.request, call.version)

@@ -1,11 +1,11 @@
 // Adds exposed ports to containers on cluster networks. The engine lists ports only for its bridge networks. But clients such as
 // Prometheus' docker_sd_configs create one target for each listed port, and assume port 80 if a container has none.
 
+import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 
-const TASK_LABEL = 'com.docker.swarm.task.id'
 /** Maximum number of images and containers in the cache. */
 const KNOWN_MAX = 5_000
 
@@ -44,7 +44,7 @@ export class ExposedPorts {
    * the same image.
    */
   async #of(container: JsonObject): Promise<readonly string[]> {
-    const isTask = asObject(container.Labels)[TASK_LABEL] !== undefined
+    const isTask = asObject(container.Labels)[TASK_ID_LABEL] !== undefined
     const id = asText(isTask ? container.ImageID : container.Id)
     const known = this.#known.get(id)
     if (known !== undefined) return known

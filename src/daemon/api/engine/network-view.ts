@@ -23,11 +23,10 @@ import {
   usersServers,
 } from '../../../overlay/records/driver-options.ts'
 import { hostAddresses } from '../../../overlay/report/host-facts.ts'
-import { NETWORK_COUNT_LABEL } from '../../../worker/docker/container-body.ts'
+import { NETWORK_COUNT_LABEL, TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 import type { NetworkPart } from '../../engine/network-parts.ts'
 
-const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 const HIDDEN_NAMES: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])
 const HIDDEN_LABELS: readonly string[] = [NETWORK_COUNT_LABEL, ENDPOINT_PORTS_KEY, NAME_SERVER_LABEL]
 const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'

@@ -14,7 +14,7 @@ import type { EndpointSettings } from '../../../worker/docker/task-networks.ts'
 import type { Attached } from '../../../worker/network/attachments.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
-import { type NetworkPart, networkPartOf } from '../../engine/network-parts.ts'
+import { type NetworkPart, networkPartOf, noSuchNetwork } from '../../engine/network-parts.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import { type Call, sendEmpty, sendJsonText, sendText } from '../http/call.ts'
 import { nodeRoute, type Route } from '../http/router.ts'
@@ -394,8 +394,4 @@ async function localNetwork(server: Server, term: string): Promise<JsonObject | 
 async function inspectContainer(server: Server, term: string): Promise<JsonObject | undefined> {
   const found = await server.engine.docker().getContainer(encodeURIComponent(term)).inspect().catch(unlessRefused)
   return found && asObject(found)
-}
-
-function noSuchNetwork(term: string): CodedError {
-  return new CodedError('NO_SUCH_OBJECT', `network ${term} not found`, { details: { kind: 'network', input: term } })
 }

@@ -208,6 +208,14 @@ export function sendText(call: Pick<Call, 'response'>, status: number, type: str
   call.response.end(text)
 }
 
+/** Passes an engine's answer on to the client, with its status and its JSON text unchanged. */
+export function sendAnswer(
+  call: Pick<Call, 'response'>,
+  answer: { readonly status: number; readonly body: string },
+): void {
+  sendText(call, answer.status, 'application/json', answer.body)
+}
+
 export function sendJsonText(call: Pick<Call, 'response'>, status: number, json: string): void {
   sendText(call, status, 'application/json', `${json}\n`)
 }
@@ -262,6 +270,11 @@ export async function sendList(call: Call, clock: Clock, items: Iterable<string>
   }
   for (const each of held) response.write(each)
   response.end()
+}
+
+/** Encodes each object only when `sendList` asks for it, so that a long list is encoded in slices too. */
+export function* encodeEach<T>(objects: Iterable<T>, encode: (object: T) => string): Iterable<string> {
+  for (const object of objects) yield encode(object)
 }
 
 const LIST_HEADERS = { 'Content-Type': 'application/json' } as const

@@ -170,7 +170,7 @@ function guardedServer(
   return server
 }
 
-function addressText(address: ListenAddress): string {
+export function addressText(address: ListenAddress): string {
   return address.kind === 'unix' ? `unix://${address.path}` : `tcp://${address.host}:${address.port}`
 }
 

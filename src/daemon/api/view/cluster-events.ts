@@ -9,7 +9,16 @@ import { encodeEvent, matchesEvent } from '../../../manager/control/events/event
 import { equalsOne, parseFilters } from '../../../manager/control/filters.ts'
 import type { StoreEvent } from '../../../manager/store/types.ts'
 import type { Target } from '../../engine/api-version.ts'
-import { eventSpan, inOrder, MAX_BUFFERED_BYTES, opened, passLines, recorded, timeOf } from '../engine/events-route.ts'
+import {
+  eventSpan,
+  inOrder,
+  linesOf,
+  MAX_BUFFERED_BYTES,
+  opened,
+  passLines,
+  recorded,
+  timeOf,
+} from '../engine/events-route.ts'
 import type { EventHub } from '../event-hub.ts'
 import { breakOff } from '../http/call.ts'
 import type { EventFormat } from '../http/event-format.ts'
@@ -187,10 +196,6 @@ const NOBODY = { list: () => [] }
 
 function isNode({ objectKind }: StoreEvent): boolean {
   return objectKind === 'node'
-}
-
-function linesOf(text: string): readonly string[] {
-  return text.split('\n').filter((line) => line.trim() !== '')
 }
 
 /** Adds the node to an event's attributes. The line is changed as text, because JSON.parse would round its large numbers. */

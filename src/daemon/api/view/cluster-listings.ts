@@ -4,6 +4,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
+import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
 import { PEER_MINOR, type Target } from '../../engine/api-version.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import { flagParameter } from '../http/call.ts'
@@ -140,7 +141,7 @@ function labelled(object: JsonObject, node: Node): JsonObject {
  * `node/name`.
  */
 function shownContainer(container: JsonObject, node: Node, self: string): JsonObject {
-  const isTask = asObject(container.Labels)['com.docker.swarm.task.id'] !== undefined
+  const isTask = asObject(container.Labels)[TASK_ID_LABEL] !== undefined
   const names = asList(container.Names).map(asText)
   return {
     ...labelled(container, node),

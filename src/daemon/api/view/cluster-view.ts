@@ -19,7 +19,7 @@ import { passRaw } from '../engine/pass-raw.ts'
 import { passThrough } from '../engine/pass-through.ts'
 import type { EventHub } from '../event-hub.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
-import { readBody, sendText } from '../http/call.ts'
+import { readBody, sendAnswer } from '../http/call.ts'
 import { callerHeader } from '../http/caller-header.ts'
 import { eventFormat } from '../http/event-format.ts'
 import { type RawRequest, readRawBody } from '../http/raw-request.ts'
@@ -113,7 +113,7 @@ export class ClusterView {
       authorized.trail.runs(body)
       const answer = await engine.post(await engine.versionedUrl(url), body, callerHeader(authorized.caller))
       this.#rememberExec(answer, place.nodeId)
-      return sendText({ response }, answer.status, 'application/json', answer.body)
+      return sendAnswer({ response }, answer)
     }
     request.url = url
     Object.assign(request.headers, callerHeader(authorized.caller))

@@ -109,19 +109,11 @@ class Execution {
         throw SIGNALS[node.kind]
       case 'template': {
         const body = this.#template.defined.get(node.name)
-        if (!body) {
-          throw this.#error(
-            { ...node, source: `{{template ${quote(node.name)}}}` },
-            `template ${quote(node.name)} not defined`,
-          )
-        }
+        const place = { at: node.at, source: `{{template ${quote(node.name)}}}` }
+        if (!body) throw this.#error(place, `template ${quote(node.name)} not defined`)
         const value = node.pipeline ? this.#pipeline(node.pipeline, dot, scope) : undefined
-        if (++this.#depth > TEMPLATE_DEPTH_MAX) {
-          throw this.#error(
-            { ...node, source: `{{template ${quote(node.name)}}}` },
-            `exceeded maximum template depth (${TEMPLATE_DEPTH_MAX})`,
-          )
-        }
+        if (++this.#depth > TEMPLATE_DEPTH_MAX)
+          throw this.#error(place, `exceeded maximum template depth (${TEMPLATE_DEPTH_MAX})`)
         this.list(body, value, [['$', value]])
         this.#depth--
         return

@@ -16,35 +16,20 @@ export interface Pipeline {
   readonly commands: readonly Command[]
 }
 
-export type Operand =
-  | { readonly kind: 'dot'; readonly at: number; readonly source: string }
-  | { readonly kind: 'nil'; readonly at: number; readonly source: string }
-  | { readonly kind: 'field'; readonly path: readonly string[]; readonly at: number; readonly source: string }
-  | {
-      readonly kind: 'variable'
-      readonly name: string
-      readonly path: readonly string[]
-      readonly at: number
-      readonly source: string
-    }
-  | {
-      readonly kind: 'chain'
-      readonly base: Operand
-      readonly path: readonly string[]
-      readonly at: number
-      readonly source: string
-    }
-  | { readonly kind: 'string'; readonly text: string; readonly at: number; readonly source: string }
-  | {
-      readonly kind: 'number'
-      readonly value: number
-      readonly float: boolean
-      readonly at: number
-      readonly source: string
-    }
-  | { readonly kind: 'bool'; readonly value: boolean; readonly at: number; readonly source: string }
-  | { readonly kind: 'function'; readonly name: string; readonly at: number; readonly source: string }
-  | { readonly kind: 'pipeline'; readonly pipeline: Pipeline; readonly at: number; readonly source: string }
+/** `at` is the operand's offset in the template, and `source` its text; both are for errors. */
+export type Operand = OperandValue & { readonly at: number; readonly source: string }
+
+type OperandValue =
+  | { readonly kind: 'dot' }
+  | { readonly kind: 'nil' }
+  | { readonly kind: 'field'; readonly path: readonly string[] }
+  | { readonly kind: 'variable'; readonly name: string; readonly path: readonly string[] }
+  | { readonly kind: 'chain'; readonly base: Operand; readonly path: readonly string[] }
+  | { readonly kind: 'string'; readonly text: string }
+  | { readonly kind: 'number'; readonly value: number; readonly float: boolean }
+  | { readonly kind: 'bool'; readonly value: boolean }
+  | { readonly kind: 'function'; readonly name: string }
+  | { readonly kind: 'pipeline'; readonly pipeline: Pipeline }
 
 export type TemplateNode =
   | { readonly kind: 'text'; readonly text: string }
@@ -297,13 +282,9 @@ class Parser {
         throw this.#error(`unexpected ${describe(this.#tokens[this.#next - 1]!)} in ${context}`)
       }
       args.push(operand)
-      const after = this.#peek()
-      if (after.kind === 'space') {
-        const next = this.#skipSpace()
-        if (next.kind === '|' || next.kind === ')' || next.kind === '}}') return command()
-        continue
-      }
-      return command()
+      if (this.#peek().kind !== 'space') return command()
+      const next = this.#skipSpace()
+      if (next.kind === '|' || next.kind === ')' || next.kind === '}}') return command()
     }
   }
 

@@ -20,7 +20,7 @@ import { findOptional } from '../../../../manager/store/lookup.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../../overlay/records/driver-options.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../../../engine/engine-json.ts'
-import { networkPartOf } from '../../../engine/network-parts.ts'
+import { networkPartOf, noSuchNetwork } from '../../../engine/network-parts.ts'
 import type { NetworkAccess } from '../../access/network-access.ts'
 import type { StreamAccess } from '../../access/stream-access.ts'
 import { pruneEngineNetworks } from '../../engine/engine-prune.ts'
@@ -31,11 +31,11 @@ import {
   booleanParameter,
   type Call,
   parameter,
+  sendAnswer,
   sendEmpty,
   sendJson,
   sendJsonText,
   sendList,
-  sendText,
 } from '../../http/call.ts'
 import { nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
@@ -113,10 +113,7 @@ async function list(server: Server, call: Call): Promise<void> {
   const asked = async () =>
     server.engine.get(`${await server.engine.versionedPath(call.version, '/networks')}${call.search}`)
   const answer = (await managersAnswer(call, asked)) ?? NO_NETWORKS
-  if (answer.status !== 200) {
-    sendText(call, answer.status, 'application/json', answer.body)
-    return
-  }
+  if (answer.status !== 200) return sendAnswer(call, answer)
   const state = await managerState(server, call)
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
   const local = asList(parseJson(answer.body)).map(asObject)
@@ -211,10 +208,6 @@ function withEndpoints(details: NetworkDetails, local: JsonObject | undefined): 
   return { ...details, Services: Object.fromEntries(services) }
 }
 
-function noSuchNetwork(term: string): CodedError {
-  return new CodedError('NO_SUCH_OBJECT', `network ${term} not found`, { details: { kind: 'network', input: term } })
-}
-
 /**
  * Query parameter of a forwarded prune request: the local networks that the forwarding manager has already removed. The leader includes
  * them in its answer.
@@ -226,14 +219,7 @@ async function prune(server: Server, call: Call): Promise<void> {
   let own: readonly unknown[] = call.forwarded ? parameter(call, PRUNED_HERE).split(',').filter(Boolean) : []
   if (!call.forwarded) {
     const answer = await pruneEngineNetworks(server, call)
-    if (answer.status !== 200) {
-      sendText(call, answer.status, 'application/json', answer.body)
-      return
-    }
-    if (call.state().kind !== 'manager') {
-      sendText(call, 200, 'application/json', answer.body)
-      return
-    }
+    if (answer.status !== 200 || call.state().kind !== 'manager') return sendAnswer(call, answer)
     own = asList(asObject(parseJson(answer.body)).NetworksDeleted)
   }
   await releaseAttachments(server, call)

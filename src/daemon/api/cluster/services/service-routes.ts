@@ -1,6 +1,7 @@
 // The routes below /services and /tasks.
 
 import { keptDigestWarning, withDeployedDigest } from '../../../../api/images/deployed-digest.ts'
+import type { Service } from '../../../../api/objects.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
 import { STACK_LABEL } from '../../../../api/stack-plan.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
@@ -31,6 +32,7 @@ import {
   booleanParameter,
   type Call,
   decodeJson,
+  encodeEach,
   parameter,
   sendEmpty,
   sendJson,
@@ -75,16 +77,9 @@ async function list(server: Server, call: Call, state: ManagerState): Promise<vo
   const status = call.version >= 41 && booleanParameter(call, 'status')
   const services = listServices(state.view, filters)
   const encode = call.version < 25 ? encodeLegacyService : encodeService
-  await sendList(
-    call,
-    server.clock,
-    (function* () {
-      for (const service of services) {
-        const encoded = encode(service)
-        yield status ? withField(encoded, 'ServiceStatus', JSON.stringify(serviceStatus(state.view, service))) : encoded
-      }
-    })(),
-  )
+  const withStatus = (service: Service): string =>
+    withField(encode(service), 'ServiceStatus', JSON.stringify(serviceStatus(state.view, service)))
+  await sendList(call, server.clock, encodeEach(services, status ? withStatus : encode))
 }
 
 /**
@@ -145,13 +140,8 @@ export function serviceRoutes(server: Server): readonly Route[] {
     deleteLogsRoute(server),
     managerRoute('GET', '/tasks', { action: 'read', object: 'task' }, async (call, state) => {
       const tasks = listTasks(state.view, parseFilters(parameter(call, 'filters'), TASK_FILTERS))
-      await sendList(
-        call,
-        server.clock,
-        (function* () {
-          for (const task of tasks) yield encodeTask(state.view, task)
-        })(),
-      )
+      const encoded = encodeEach(tasks, (task) => encodeTask(state.view, task))
+      await sendList(call, server.clock, encoded)
     }),
     managerRoute('GET', '/tasks/{id}', { action: 'read', object: 'task' }, async (call, state) =>
       sendJsonText(call, 200, encodeTask(state.view, find(state.view, 'task', call.id))),

@@ -22,6 +22,7 @@ import { versionText } from '../../../engine/api-version.ts'
 import {
   type Call,
   decodeJson,
+  encodeEach,
   parameter,
   sendEmpty,
   sendJson,
@@ -42,13 +43,8 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
     leaderRoute('GET', '/nodes', { action: 'read', object: 'node' }, async (call, state) => {
       const nodes = listNodes(state.view, parseFilters(parameter(call, 'filters'), NODE_FILTERS))
       const observation = observationOf(state)
-      await sendList(
-        call,
-        server.clock,
-        (function* () {
-          for (const node of nodes) yield encodeNode(node, observation)
-        })(),
-      )
+      const encoded = encodeEach(nodes, (node) => encodeNode(node, observation))
+      await sendList(call, server.clock, encoded)
     }),
     leaderRoute('GET', '/nodes/{id}', { action: 'read', object: 'node' }, async (call, state) =>
       sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), observationOf(state))),
@@ -84,14 +80,7 @@ function routesOf<K extends 'secret' | 'config', Spec extends SecretSpec | Confi
   return [
     managerRoute('GET', `/${kind}s`, { action: 'read', object: kind }, async (call, state) => {
       const objects = listSecretsOrConfigs(state.view, kind, parseFilters(parameter(call, 'filters'), filters))
-      await sendList(
-        call,
-        server.clock,
-        // Configs may be large, so each is encoded only when it is sent.
-        (function* () {
-          for (const object of objects) yield encode(object)
-        })(),
-      )
+      await sendList(call, server.clock, encodeEach(objects, encode))
     }),
     leaderRoute('POST', `/${kind}s/create`, { action: 'deploy', object: kind }, async (call, state) => {
       const spec = decodeJson(call, decoder, { untyped: true })
