@@ -9,7 +9,7 @@ import type { Log } from '../lib/log.ts'
 import type { AttachedContainer } from '../worker/docker/attachments-in-use.ts'
 import type { ContainerNetworks, NetworkNeeds } from '../worker/docker/task-networks.ts'
 import type { Attached } from '../worker/network/attachments.ts'
-import type { AttachmentAccess } from './api/access/network-access.ts'
+import type { AttachmentAccess } from './api/cluster-access.ts'
 
 const SHORT_ID_LENGTH = 12
 

@@ -1,5 +1,5 @@
-// Creates what `swarm init` needs before the manager starts: the first node's identity and membership, and the first objects of the
-// cluster's store.
+// Creates the first manager's identity and membership and the first state of the store, for `swarm init` with or without a backup. Nothing
+// is written to disk or started here.
 
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { Cluster, Network, Node } from '../api/objects.ts'
@@ -8,11 +8,12 @@ import type { Random } from '../lib/random.ts'
 import { ingressNetwork } from '../manager/addresses/ingress-network.ts'
 import { withNodeRanges } from '../manager/addresses/node-range-choice.ts'
 import { createCluster, createFirstNode } from '../manager/ca/create-cluster.ts'
+import { restoredCluster } from '../manager/membership/restored-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/store/own-level.ts'
 import { hostOf, type NodeAddresses } from './addresses.ts'
 import type { Identity } from './identity/identity.ts'
 import { type Membership, newMembership, newRaftId } from './identity/membership-file.ts'
-import type { InitRequest } from './membership-requests.ts'
+import type { InitRequest, RestoreRequest } from './membership-requests.ts'
 
 export interface NewCluster {
   readonly identity: Identity
@@ -73,4 +74,33 @@ export function newCluster({ request, addresses, routes, wallMs, random }: NewCl
 /** Gives one of a new cluster's objects version 1, because clients read version 0 as "not given". */
 function first<T extends Cluster | Node | Network>(object: T): T {
   return { ...object, meta: { ...object.meta, version: 1 } }
+}
+
+interface RestoredNodeOptions {
+  readonly request: RestoreRequest
+  readonly addresses: NodeAddresses
+  readonly wallMs: number
+  readonly random: Random
+}
+
+/** For `swarm init --from-backup`. Throws the errors of `restoredCluster`. */
+export function restoredNode({ request, addresses, wallMs, random }: RestoredNodeOptions): NewCluster {
+  const { backup, availability, awaitNodesMs } = request
+  const address = addresses.advertise
+  const keyPem = createKey()
+  const { nodeId, clusterId, certPem, rootsPem, raftId, state } = restoredCluster({
+    backup,
+    requestPem: createRequest({ keyPem, subject: { commonName: 'swarm-node' } }),
+    address,
+    host: hostOf(address),
+    availability,
+    awaitNodesMs,
+    wallMs,
+    random,
+  })
+  return {
+    identity: { nodeId, clusterId, certPem, keyPem, rootsPem },
+    membership: newMembership(addresses, [{ nodeId, address }], raftId),
+    state,
+  }
 }

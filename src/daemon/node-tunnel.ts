@@ -7,8 +7,8 @@ import type { ManagerAddress } from '../api/dispatcher.ts'
 import { CodedError } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { Manager } from '../manager/manager.ts'
-import { FORWARD_PREFIX } from './api/access/state-access.ts'
-import { callerHeader, managerCaller } from './api/http/caller-header.ts'
+import { FORWARD_PREFIX } from './api/cluster-access.ts'
+import { callerHeader, managerCaller } from './api/http/passed-headers.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 const MAX_ANSWER_BYTES = 64 * 1024

@@ -1,7 +1,10 @@
-// On the leader: copies an image between the engines of two nodes. The leader inspects both engines through tunnels. The archive is sent
-// over a direct link between the nodes, or else through these tunnels.
+// Copies an image between the engines of two nodes. The leader inspects both engines through tunnels, and sends the nodes commands. The
+// archive goes over a direct link between the nodes, or else through the tunnels.
 
+import { addAbortSignal, PassThrough, type Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import { parseBuiltImage, variantNames } from '../api/images/built-image.ts'
+import type { PlanJson } from '../api/images/commands.ts'
 import type { Node } from '../api/objects.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Clock } from '../lib/time/clock.ts'
@@ -9,10 +12,12 @@ import type { ImageCopier } from '../manager/dispatcher/image-supply.ts'
 import { type ImageRoute, passImage } from '../manager/links/pass-image.ts'
 import type { Manager } from '../manager/manager.ts'
 import { unlessRefused } from '../worker/docker/docker-over.ts'
-import { type ImageContents, listedContents } from './api/cluster/images/image-contents.ts'
+import type { NodeImages } from '../worker/streams/serve-command.ts'
+import { rewriteArchive } from './api/cluster/images/image-archive.ts'
+import { type ImageContents, listedContents, listingText } from './api/cluster/images/image-contents.ts'
 import { copyImage, type ImageSource, imageSource, savedName } from './api/cluster/images/image-copy.ts'
 import { canRun } from './api/cluster/images/image-platform.ts'
-import { type EngineImage, engineImage } from './api/engine/engine-image.ts'
+import { type EngineImage, engineImage, loadImage, saveImage } from './api/engine/image-store.ts'
 import { nodeEngine } from './api/engine/node-engine.ts'
 import type { Engine } from './engine/engine.ts'
 import { asText } from './engine/engine-json.ts'
@@ -21,6 +26,7 @@ import { asText } from './engine/engine-json.ts'
 const LOOK_MS = 20_000
 const COPY_MS = 3_600_000
 
+/** On the leader: returns the function that copies an image from one node to another. */
 export function peerImages(
   manager: () => Pick<Manager, 'store' | 'dispatcher' | 'volumeLoops'>,
   clock: Clock,
@@ -92,5 +98,22 @@ function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
       const { paths, isBare, added } = plan
       return passImage(route, name, { paths, isBare, added: [...added] }, () => relayed.send(plan, to, onBytes))
     },
+  }
+}
+
+/** On each node: executes the leader's commands about images (api/images/commands.ts) with this node's engine. */
+export function imageCommands(engine: Engine): NodeImages {
+  return async (command, bytes, signal) => {
+    const rewritten = (archive: Readable, { added, ...plan }: PlanJson): Readable =>
+      rewriteArchive(addAbortSignal(signal, archive), { ...plan, added: new Map(added) })
+    switch (command.kind) {
+      case 'list-image':
+        return listingText(addAbortSignal(signal, await saveImage(engine, command.name)))
+      case 'send-image':
+        return pipeline(rewritten(await saveImage(engine, command.name), command.plan), bytes, { end: false, signal })
+      case 'load-image':
+        // A failed load destroys its input stream. The PassThrough takes that role, so that the connection to the other node stays intact.
+        return loadImage(engine, rewritten(bytes.pipe(new PassThrough()), command.plan))
+    }
   }
 }

@@ -8,7 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
 import type { ImageCommand } from '../../src/api/images/commands.ts'
 import { Engine } from '../../src/daemon/engine/engine.ts'
-import { imageCommands } from '../../src/daemon/image-commands.ts'
+import { imageCommands } from '../../src/daemon/peer-images.ts'
 import { tarOf } from '../../src/lib/encoding/write-tar.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 

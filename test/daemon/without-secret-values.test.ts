@@ -1,6 +1,6 @@
 import t from 'tap'
 import { SECRET_VARIABLES_LABEL } from '../../src/api/secret-variables.ts'
-import { withoutSecretValues } from '../../src/daemon/api/engine/without-secret-values.ts'
+import { withoutSecretValues } from '../../src/daemon/api/engine/container-routes.ts'
 
 t.test('inspect shows a secret variable neither in the environment nor in the output of health checks', async (t) => {
   const container = (value: string, printed: string) => ({

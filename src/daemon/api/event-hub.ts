@@ -6,7 +6,7 @@ import { clusterEvent, leadershipEvent } from '../../manager/control/events/even
 import { jobEvents } from '../../manager/control/events/job-events.ts'
 import { type OwnedEvent, ownedEvent } from '../../manager/control/events/shown-events.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
-import type { StateAccess } from './access/state-access.ts'
+import type { StateAccess } from './cluster-access.ts'
 import { observationOf } from './node-state.ts'
 
 const KEPT_EVENTS = 256

@@ -5,7 +5,7 @@ import type { Histogram } from '../../lib/collections/histogram.ts'
 import type { LoopDelay } from '../../lib/process/loop-delay.ts'
 import type { ManagerMetrics } from '../../manager/manager.ts'
 import type { StoreView } from '../../manager/store/types.ts'
-import type { Sample } from './node-facts.ts'
+import type { Sample } from './sampler.ts'
 
 export interface Scrape extends Sample {
   /** delay of the event loop; undefined without --metrics-addr, because it is measured only for the metrics */

@@ -1,6 +1,7 @@
-// Lists the volume and log drivers that plugins provide. The engine lists a plugin that it does not manage only after a container has used
-// it, so such plugins are found by their sockets and files.
+// Asks this machine's plugins about their drivers: which volume and log drivers exist, and which scope a network driver has. The engine
+// lists a plugin that it does not manage only after a container has used it, so such plugins are found by their sockets and files.
 
+import { errorCode } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { EnginePlugin } from '../../worker/docker/describe-engine.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -9,6 +10,7 @@ import { callPlugin } from './call-plugin.ts'
 import {
   capabilityOf,
   DOCKER_PLACES,
+  findPlugin,
   localPlugin,
   localPluginNames,
   managedPlugins,
@@ -86,4 +88,27 @@ function described(name: string, implemented: readonly string[]): readonly Engin
     const Type = TYPES[capability]
     return Type === undefined ? [] : [{ Type, Name: name }]
   })
+}
+
+interface NetworkPlugin {
+  /** whether the plugin has global scope, and so expects the managers to allocate its networks */
+  readonly isGlobal: boolean
+  /** whether the engine manages the plugin; false for what Docker calls a legacy plugin */
+  readonly isManaged: boolean
+}
+
+/** Finds a network plugin and asks it for its scope; undefined if there is no such plugin, or if it does not answer. */
+export async function networkPlugin(
+  name: string,
+  options: Parameters<typeof findPlugin>[2],
+  signal: AbortSignal,
+): Promise<NetworkPlugin | undefined> {
+  try {
+    const plugin = await findPlugin(name, 'networkdriver', options)
+    const answer = await callPlugin(plugin, '/NetworkDriver.GetCapabilities', undefined, { ...options, signal })
+    return { isGlobal: asObject(answer).Scope === 'global', isManaged: plugin.managed }
+  } catch (error) {
+    if (errorCode(error)?.startsWith('PLUGIN_')) return undefined
+    throw error
+  }
 }

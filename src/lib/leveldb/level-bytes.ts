@@ -1,6 +1,5 @@
 // The basics of LevelDB's file formats: file names, varints and checksums.
 
-import { crc32c } from '../encoding/crc32c.ts'
 import { CodedError } from '../errors.ts'
 
 /** One version of a key; the version with the highest `sequence` is current. */
@@ -73,4 +72,19 @@ export function levelNumbers(names: readonly string[], kind: 'log' | 'ldb'): rea
     .filter((name) => name === levelName(Number.parseInt(name, 10), kind))
     .map((name) => Number.parseInt(name, 10))
     .sort((a, b) => a - b)
+}
+
+const REVERSED_POLYNOMIAL = 0x82f63b78
+
+const TABLE: Int32Array = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ REVERSED_POLYNOMIAL : crc >>> 1
+  return crc
+})
+
+/** CRC-32C (Castagnoli, RFC 3720 appendix B.4), the checksum of LevelDB's files. Node.js has only the CRC-32 of zlib. */
+export function crc32c(bytes: Uint8Array): number {
+  let crc = -1
+  for (let at = 0; at < bytes.length; at++) crc = TABLE[(crc ^ bytes[at]!) & 0xff]! ^ (crc >>> 8)
+  return ~crc >>> 0
 }

@@ -7,8 +7,7 @@ import { closeSync, constants, openSync, readdirSync, readSync, statSync } from 
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Mutex } from '../async/mutex.ts'
-import { crc32c } from '../encoding/crc32c.ts'
-import { levelName, levelNumbers } from './level-bytes.ts'
+import { crc32c, levelName, levelNumbers } from './level-bytes.ts'
 
 export interface SyncedPosition {
   /** number of the write-ahead log */

@@ -1,17 +1,18 @@
 // Writes this node's audit log as JSON lines. A manager writes every record that is committed to the store; every node writes its own
 // records that were not committed. After a crash, writing continues from the file's last committed record, so none is repeated or skipped.
 
+import { mkdir, open, readFile, rename } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { type AuditLine, type IdentifiedRecord, lineOf } from '../../../api/audit.ts'
 import type { Audit, Cluster } from '../../../api/objects.ts'
 import { Mutex } from '../../../lib/async/mutex.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
-import { errorMessage } from '../../../lib/errors.ts'
+import { errorMessage, unlessMissing } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { type Clock, parseTime, type Timer } from '../../../lib/time/clock.ts'
 import { compareRecords } from '../../../manager/audit/surplus.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
-import { RotatedFile } from './rotated-file.ts'
 
 export interface AuditSource {
   readonly view: StoreView
@@ -167,4 +168,69 @@ function unwritten(
 /** Parses a line of the audit file; undefined if the line is missing or damaged. */
 function placeOf(line: string | undefined): Place | undefined {
   return tryJson(line ?? '') as Place | undefined
+}
+
+interface RotatedFileOptions {
+  readonly path: string
+  /** A file is rotated when it has reached this size. */
+  readonly fullBytes: number
+  /** number of files, including the current one */
+  readonly files: number
+}
+
+const NEWLINE = 0x0a
+
+/** A log file that is renamed to NAME.1 when it is full, and from there to NAME.2 and so on. Calls of its methods must not overlap. */
+class RotatedFile {
+  readonly #options: RotatedFileOptions
+  /** Whether the file may end in half a line, which a crash or a full disk can leave. */
+  #mayBeTorn = true
+
+  constructor(options: RotatedFileOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Appends the lines. The file is opened for each call, so that other programs may move or delete it.
+   * @throws the file system's errors; the file may then have some of the lines
+   */
+  async append(lines: string): Promise<void> {
+    const { path, fullBytes } = this.#options
+    const file = await open(path, 'a+', 0o600).catch(async (error: unknown) => {
+      unlessMissing(error)
+      await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+      return await open(path, 'a+', 0o600)
+    })
+    try {
+      if (this.#mayBeTorn) await file.truncate((await file.readFile()).lastIndexOf(NEWLINE) + 1)
+      this.#mayBeTorn = true
+      await file.appendFile(lines)
+      this.#mayBeTorn = false
+      if ((await file.stat()).size >= fullBytes) await this.#rotate()
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** The newest whole line that begins with `start`. */
+  async lastLine(start: string): Promise<string | undefined> {
+    for (let age = 0; age < this.#options.files; age++) {
+      const bytes = (await readFile(this.#pathOf(age)).catch(unlessMissing)) ?? Buffer.alloc(0)
+      const whole = bytes.subarray(0, bytes.lastIndexOf(NEWLINE) + 1)
+      const at = whole.lastIndexOf(`\n${start}`) + 1
+      const line = whole.toString('utf8', at, Math.max(at, whole.indexOf(NEWLINE, at)))
+      if (line.startsWith(start)) return line
+    }
+    return undefined
+  }
+
+  async #rotate(): Promise<void> {
+    for (let age = this.#options.files - 1; age > 0; age--) {
+      await rename(this.#pathOf(age - 1), this.#pathOf(age)).catch(unlessMissing)
+    }
+  }
+
+  #pathOf(age: number): string {
+    return age === 0 ? this.#options.path : `${this.#options.path}.${age}`
+  }
 }

@@ -1,16 +1,20 @@
 // Collects audit records that belong to no transaction: refusals, failures, reads of keys, and requests for an engine. A manager commits
 // them shortly after, through the leader. If that fails, they go to this node's file, so that no request has to wait for a quorum.
 
-import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../../api/audit.ts'
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { type AuditRecord, type IdentifiedRecord, storedRecord, UNKNOWN_USER } from '../../../api/audit.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
-import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { Random } from '../../../lib/random.ts'
-import { type Clock, sleep, type Timer } from '../../../lib/time/clock.ts'
+import { type Clock, formatTime, sleep, type Timer } from '../../../lib/time/clock.ts'
 import { identified } from '../../../manager/audit/audited-objects.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import { creationOf } from '../../../manager/audit/audited-proposer.ts'
+import { FORWARD_PREFIX, type StateAccess } from '../cluster-access.ts'
+import { callerHeader, managerCaller } from '../http/passed-headers.ts'
+import { type ManagerState, noLeader, requireManager } from '../node-state.ts'
 import type { AuditFile } from './audit-file.ts'
-import { commitRecords, MAX_RECORDS_PER_COMMIT } from './commit-records.ts'
 import { FOLD_MS, Folding } from './folding.ts'
 
 export interface RecorderOptions {
@@ -163,5 +167,63 @@ export class Recorder {
       if (!each.isInFile) this.addToFile(each.record)
       each.isInFile = true
     }
+  }
+}
+
+const MAX_RECORDS_PER_COMMIT = 100
+
+/** Proposes the records on the leader, or sends them to it. Safe to repeat, because the store refuses a record whose id exists. */
+async function commitRecords(
+  cluster: StateAccess,
+  records: readonly IdentifiedRecord[],
+  signal: AbortSignal,
+): Promise<void> {
+  const state = requireManager(cluster.state())
+  if (state.isLeader) return await proposeRecords(state, records)
+  if (!state.leader) throw noLeader()
+  const self = managerCaller(state.nodeAddress, state.nodeId)
+  const outgoing = cluster.requestLeader(state.leader, {
+    method: 'POST',
+    path: `${FORWARD_PREFIX}/swarmd/audit`,
+    headers: { 'content-type': 'application/json', ...callerHeader(self) },
+    signal,
+  })
+  // Without this listener, an error after the response would be unhandled.
+  outgoing.on('error', () => {})
+  outgoing.end(JSON.stringify(records))
+  const [incoming] = (await once(outgoing, 'response')) as [IncomingMessage]
+  await once(incoming.resume(), 'end')
+  if (incoming.statusCode !== 204) throw new CodedError('UNAVAILABLE', `the leader answered ${incoming.statusCode}`)
+}
+
+/** Proposes each record as its own transaction, so that a duplicate id does not make the others fail. They share one Raft entry. */
+export async function proposeRecords(
+  { view, proposer }: Pick<ManagerState, 'view' | 'proposer'>,
+  records: readonly IdentifiedRecord[],
+): Promise<void> {
+  const fresh = records.filter(({ id }) => !view.get('audit', id))
+  await Promise.all(
+    fresh.map((record) =>
+      proposer.propose([creationOf(record)]).catch((error: unknown) => {
+        if (errorCode(error) !== 'EXISTS') throw error
+      }),
+    ),
+  )
+}
+
+/** The audit record for a client that was refused for its certificate, before its first request; undefined for any other `error`. */
+export function refusedConnection(error: unknown, From: string, Node: string, wallMs: number): AuditRecord | undefined {
+  if (!(error instanceof CodedError) || error.code !== 'FORBIDDEN') return undefined
+  const { user, rule } = error.details
+  return {
+    Time: formatTime(wallMs),
+    User: typeof user === 'string' ? user : UNKNOWN_USER,
+    From,
+    Node,
+    Action: 'read',
+    Request: 'connect',
+    Objects: [],
+    Outcome: 'refused',
+    Reason: typeof rule === 'string' ? rule : error.code,
   }
 }

@@ -20,7 +20,7 @@ import { allUsers } from '../../../manager/rbac/users.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { trustOf } from '../../../manager/trust/trusted-roots.ts'
 import { machineAddresses } from '../../addresses.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import type { StateAccess } from '../cluster-access.ts'
 import { ANONYMOUS, type ConnectionGuard } from '../http/connections.ts'
 
 export interface AccessGuardOptions {

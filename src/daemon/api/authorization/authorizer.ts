@@ -4,13 +4,16 @@ import { httpStatus } from '../../../api/error-status.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
+import { adminProposer, guardedProposer } from '../../../manager/rbac/guarded-proposer.ts'
 import { requireAction } from '../../../manager/rbac/require-action.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import { scopedView, visibleView } from '../../../manager/rbac/scoped-view.ts'
+import type { StateAccess } from '../cluster-access.ts'
 import type { AuthorizedRequest, IncomingRequest } from '../http/authorized-request.ts'
+import type { ManagerState } from '../node-state.ts'
 import { isBeyondRoles, requireKept, rightsFor } from './admission.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
 import { OpenRequests } from './open-requests.ts'
-import { requestState } from './request-state.ts'
 import type { RequestTable } from './request-table.ts'
 import { type Outcome, Trail, type TrailOptions } from './trail.ts'
 
@@ -136,4 +139,14 @@ function needsCurrentStore(request: Entered): boolean {
  */
 function mayOutlastRights(authorized: AuthorizedRequest): boolean {
   return !isBeyondRoles(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
+}
+
+/** Builds the state through which a request reads and changes the cluster. Handlers have no other access to the store. */
+function requestState(state: ManagerState, request: AuthorizedRequest, clock: Clock): ManagerState {
+  const view = (['read', 'logs'].includes(request.name.action) ? scopedView : visibleView)(state.view, request.rights)
+  const subscribe = state.subscribe
+  const proposer = request.trail.proposer(state, (audited) =>
+    (request.rights.role === 'admin' ? adminProposer : guardedProposer)(audited, state.view, request.caller, clock),
+  )
+  return { ...state, view, subscribe, proposer }
 }

@@ -4,7 +4,7 @@ import { AS_HEADER } from '../../../api/rbac/caller.ts'
 import { forbidden } from '../../../manager/rbac/rights-of.ts'
 import { parseTarget } from '../../engine/api-version.ts'
 import type { IncomingRequest, Origin } from '../http/authorized-request.ts'
-import { CALLER_HEADER, parseCaller } from '../http/caller-header.ts'
+import { CALLER_HEADER, parseCaller } from '../http/passed-headers.ts'
 import { decodePart } from '../http/router.ts'
 
 const MAX_NAME_CHARACTERS = 256

@@ -3,7 +3,7 @@
 import { unlessAborted } from '../../../lib/async/scope.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../lib/time/clock.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import type { StateAccess } from '../cluster-access.ts'
 
 /** How long a restricted caller's request waits for this manager's store to be up to date. This is longer than an election takes. */
 export const CURRENT_MS = 5_000

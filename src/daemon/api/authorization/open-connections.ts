@@ -5,7 +5,7 @@ import { type Caller, holderOf } from '../../../api/rbac/caller.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { rightsOf } from '../../../manager/rbac/rights-of.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import type { StateAccess } from '../cluster-access.ts'
 import type { Origin } from '../http/authorized-request.ts'
 import { refuseRaw } from '../http/raw-request.ts'
 

@@ -7,7 +7,7 @@ import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import type { StateAccess } from '../cluster-access.ts'
 import type { AuthorizedRequest } from '../http/authorized-request.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
 

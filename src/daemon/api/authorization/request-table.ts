@@ -1,9 +1,25 @@
 // Classifies every request: as a route of swarmd, as a known request for the engine, or as an unknown one that only admins may send.
 
 import type { NamedRequest } from '../http/authorized-request.ts'
-import type { RequestName } from '../http/request-name.ts'
-import { decodePart, type Route, Router } from '../http/router.ts'
-import { ENGINE_REQUESTS } from './engine-requests.ts'
+import { decodePart, type RequestName, type Route, Router } from '../http/router.ts'
+
+/** The known requests that go to an engine. */
+const ENGINE_REQUESTS: readonly RequestName[] = [
+  { method: 'GET', path: '/containers/{id}/logs', action: 'logs', object: 'container' },
+  { method: 'GET', path: '/containers/{id}/stats', action: 'read', object: 'container' },
+  { method: 'POST', path: '/containers/{id}/exec', action: 'exec', object: 'container', recorded: true },
+  { method: 'POST', path: '/exec/{id}/start', action: 'exec', object: 'exec', recorded: true },
+  { method: 'POST', path: '/exec/{id}/resize', action: 'exec', object: 'exec' },
+  { method: 'GET', path: '/exec/{id}/json', action: 'exec', object: 'exec' },
+  { method: 'POST', path: '/containers/{id}/attach', action: 'administer', object: 'container', recorded: true },
+  { method: 'GET', path: '/containers/{id}/attach/ws', action: 'administer', object: 'container', recorded: true },
+  { method: 'GET', path: '/containers/{id}/archive', action: 'administer', object: 'container', recorded: true },
+  { method: 'PUT', path: '/containers/{id}/archive', action: 'administer', object: 'container', recorded: true },
+  { method: 'GET', path: '/containers/{id}/export', action: 'administer', object: 'container', recorded: true },
+  { method: 'GET', path: '/images/{id}/json', action: 'read', object: 'image' },
+  { method: 'GET', path: '/images/get', action: 'administer', object: 'image', recorded: true },
+  { method: 'GET', path: '/images/{id}/get', action: 'administer', object: 'image', recorded: true },
+]
 
 /** As in the engine, `{id}` may contain slashes: the cluster-wide view has `node/name`, and images have `repository/name`. */
 const ENGINE_PATTERNS = ENGINE_REQUESTS.map((name) => ({

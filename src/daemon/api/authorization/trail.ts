@@ -2,6 +2,7 @@
 // is recorded when it ends, but only if it was refused, may have changed something, has returned keys or data, or has used another user's
 // rights.
 
+import type { IncomingMessage } from 'node:http'
 import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
 import { httpStatus } from '../../../api/error-status.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
@@ -10,9 +11,10 @@ import type { Clock } from '../../../lib/time/clock.ts'
 import { changedObjects } from '../../../manager/audit/audited-objects.ts'
 import { type AuditedRequest, auditedProposer, doneRecord } from '../../../manager/audit/audited-proposer.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
+import { parseJson } from '../../engine/engine-json.ts'
 import type { Recorder } from '../audit/recorder.ts'
-import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
-import { asksForRetry } from '../http/call.ts'
+import type { AuthorizedRequest, IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
+import { asksForRetry, readBody } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import { isRecorded, namedObjects, programOf, requestText } from './recorded-request.ts'
 
@@ -159,4 +161,15 @@ function refusedObjects(error: unknown): readonly AuditedObject[] {
 function reasonOf(error: unknown): string {
   const rule = error instanceof CodedError ? error.details.rule : undefined
   return typeof rule === 'string' ? rule : (errorCode(error) ?? 'INTERNAL')
+}
+
+/** If the request creates an exec, reads its body and adds the program to the audit record. Any other body stays unread. */
+export async function readExecBody(
+  { name, trail }: AuthorizedRequest,
+  request: IncomingMessage,
+): Promise<Buffer | undefined> {
+  if (name.path !== '/containers/{id}/exec') return undefined
+  const body = await readBody(request)
+  trail.runs(parseJson(body.toString('utf8')))
+  return body
 }

@@ -8,7 +8,7 @@ import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import type { EngineAnswer } from '../../engine/engine.ts'
 import { asList, asObject, asText, type JsonObject } from '../../engine/engine-json.ts'
 import { networkPartOf } from '../../engine/network-parts.ts'
-import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
+import type { AttachmentAccess, NetworkAccess } from '../cluster-access.ts'
 import type { ServerContext } from '../server-context.ts'
 
 /**

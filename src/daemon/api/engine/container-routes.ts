@@ -1,8 +1,11 @@
 // Lists and inspects the engine's containers. Their networks are shown with the names and ids that they have in the cluster.
 
+import { SECRET_VARIABLES_LABEL } from '../../../api/secret-variables.ts'
+import { SecretMask } from '../../../lib/text/secret-mask.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
+import { HIDDEN } from '../../../manager/rbac/hidden-values.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
-import { asList, asObject, type JsonObject, parseJson } from '../../engine/engine-json.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from '../../engine/engine-json.ts'
 import type { NetworkParts } from '../../engine/network-parts.ts'
 import { type Call, sendAnswer, sendJson } from '../http/call.ts'
 import { nodeRoute, type Route } from '../http/router.ts'
@@ -10,7 +13,6 @@ import type { ServerContext } from '../server-context.ts'
 import { ExposedPorts, withExposedPorts } from './exposed-ports.ts'
 import { namesOf } from './network-names.ts'
 import { type NetworkNames, networkIdsOf, shownContainer } from './network-view.ts'
-import { withoutSecretValues } from './without-secret-values.ts'
 
 export function containerRoutes(server: ServerContext): readonly Route[] {
   const exposed = new ExposedPorts(server.engine)
@@ -121,3 +123,30 @@ export async function engineSearch(parts: NetworkParts, call: Pick<Call, 'query'
 }
 
 const CLUSTER_ID = /^[0-9a-z]{25}$/
+
+/**
+ * Hides the variables that hold secrets in an inspected container, and their values in the output of health checks, from admins too.
+ * @returns the same object if the container has no such variables
+ */
+export function withoutSecretValues(container: JsonObject): JsonObject {
+  const config = asObject(container.Config)
+  const listed = asText(asObject(config.Labels)[SECRET_VARIABLES_LABEL])
+  if (listed === '') return container
+  const names = new Set(listed.split(','))
+  const values: string[] = []
+  const Env = asList(config.Env).map((entry) => {
+    const [name = ''] = asText(entry).split('=', 1)
+    if (!names.has(name)) return entry
+    values.push(asText(entry).slice(name.length + 1))
+    return `${name}=${HIDDEN}`
+  })
+  const shown = { ...container, Config: { ...config, Env } }
+  const state = asObject(container.State)
+  const health = asObject(state.Health)
+  if (asList(health.Log).length === 0) return shown
+  const mask = new SecretMask(values)
+  const Log = asList(health.Log)
+    .map(asObject)
+    .map((check) => ({ ...check, Output: mask.apply(asText(check.Output)) }))
+  return { ...shown, State: { ...state, Health: { ...health, Log } } }
+}

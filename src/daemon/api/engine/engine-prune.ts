@@ -1,5 +1,7 @@
 // Prunes the engine's own networks, but not the local networks that the engine has for cluster networks.
 
+import { refusal } from '../../../api/validation/refusal.ts'
+import { durationMs, hasDays } from '../../../lib/go-text/units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { hasLabels, parseFilters } from '../../../manager/control/filters.ts'
 import { NETWORK_ID_KEY } from '../../../overlay/records/driver-options.ts'
@@ -7,7 +9,6 @@ import type { EngineAnswer } from '../../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../../engine/engine-json.ts'
 import { type Call, parameter } from '../http/call.ts'
 import type { ServerContext } from '../server-context.ts'
-import { parsePruneTime } from './prune-time.ts'
 
 /**
  * Sends the prune request with a `label!` filter that spares swarmd's networks. The engine spares only networks that have all labels in
@@ -38,4 +39,20 @@ export async function pruneEngineNetworks({ engine, clock }: ServerContext, call
     if ((await engine.get(`${path}/${asText(Id)}`, 'DELETE')).status === 204) removed.push(asText(Name))
   }
   return { ...answer, body: JSON.stringify({ NetworksDeleted: removed.length === 0 ? null : removed }) }
+}
+
+const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{2})?$/
+
+/**
+ * Parses `until` as dockerd does (a Unix time, a date, or a Go duration before now) into milliseconds since 1970.
+ * @throws {CodedError} INVALID_PARAMETER
+ */
+export function parsePruneTime(text: string, nowMs: number): number {
+  if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000
+  // Days are refused, because the engine gets the same filter and does not support them.
+  const agoMs = hasDays(text) ? undefined : durationMs(text)
+  if (agoMs !== undefined) return nowMs - agoMs
+  const timeMs = DATE.test(text) ? parseTime(text) : Number.NaN
+  if (Number.isNaN(timeMs)) throw refusal(`failed to parse value as time or duration: ${JSON.stringify(text)}`)
+  return timeMs
 }

@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { readBody } from '../http/call.ts'
-import { endToEndHeaders } from '../http/end-to-end-headers.ts'
+import { endToEndHeaders } from '../http/passed-headers.ts'
 
 export interface EngineRequest {
   readonly method: string

@@ -6,8 +6,7 @@ import type { Rights } from '../../../api/rbac/rights.ts'
 import type { Proposer } from '../../../manager/store/types.ts'
 import type { Target } from '../../engine/api-version.ts'
 import type { ClusterState, ManagerState } from '../node-state.ts'
-import type { RequestName } from './request-name.ts'
-import type { Route } from './router.ts'
+import type { RequestName, Route } from './router.ts'
 
 export interface AuthorizedRequest extends IncomingRequest, NamedRequest {
   /** the caller's rights when the request was admitted */

@@ -6,11 +6,9 @@ import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { PEER_MINOR, parseTarget, versionPrefix } from '../../engine/api-version.ts'
-import type { StateAccess } from '../access/state-access.ts'
-import { FORWARD_PREFIX } from '../access/state-access.ts'
+import { FORWARD_PREFIX, type StateAccess } from '../cluster-access.ts'
 import { type Call, flagParameter, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
-import { callerHeader } from './caller-header.ts'
-import { endToEndHeaders } from './end-to-end-headers.ts'
+import { callerHeader, endToEndHeaders } from './passed-headers.ts'
 
 /** Time limit for the leader's answer; the same as in dockerd. */
 const ANSWER_MS = 20_000

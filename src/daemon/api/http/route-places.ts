@@ -1,13 +1,17 @@
 // Runs a route's handler where the route says: on a manager whose state is current, or on the leader. During an election, requests wait.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
+import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../lib/time/clock.ts'
-import type { StateAccess } from '../access/state-access.ts'
+import { requireServiceLabelLevels } from '../../../manager/specs/required-level.ts'
+import { findOptional } from '../../../manager/store/lookup.ts'
+import { OWN_FEATURE_LEVEL } from '../../../manager/store/own-level.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+import type { StateAccess } from '../cluster-access.ts'
 import { type ManagerState, noLeader, notLeader, requireManager, unknownOutcome } from '../node-state.ts'
-import { asksForRetry, type Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
+import { asksForRetry, type Call, decodeJson, isRepeatable, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
 import { forward } from './forward.ts'
-import { requireKnownSettings } from './require-known-settings.ts'
 
 export interface RoutePlacesOptions {
   readonly cluster: StateAccess
@@ -113,4 +117,13 @@ export class RoutePlaces {
       await sleep(clock, LEADER_RETRY_MS, call.signal)
     }
   }
+}
+
+/** Makes a follower refuse settings that are too new for the cluster: an older leader would store the label and ignore it. */
+function requireKnownSettings(view: StoreView, call: Call): void {
+  if ((view.cluster()?.featureLevel ?? 0) >= OWN_FEATURE_LEVEL) return
+  const path = call.authorized.route?.path
+  if (path !== '/services/create' && path !== '/services/{id}/update') return
+  const stored = path === '/services/create' ? undefined : findOptional(view, 'service', call.id)
+  requireServiceLabelLevels(view, decodeJson(call, serviceSpecDecoder), stored?.spec)
 }

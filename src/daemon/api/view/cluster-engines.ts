@@ -8,7 +8,7 @@ import { type Clock, sleep } from '../../../lib/time/clock.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
 import { type Target, versionPrefix } from '../../engine/api-version.ts'
 import { Engine } from '../../engine/engine.ts'
-import type { StreamAccess } from '../access/stream-access.ts'
+import type { StreamAccess } from '../cluster-access.ts'
 
 /** Response header of a listing: hostnames of the nodes that did not answer in time. */
 const MISSING_HEADER = 'X-Swarmd-Missing-Nodes'

@@ -16,9 +16,16 @@ import { compareText } from '../../../../lib/text/compare-text.ts'
 import { forbidden } from '../../../../manager/rbac/rights-of.ts'
 import { platformArchitecture } from '../../../../manager/tasks/architecture.ts'
 import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
-import { type EngineImage, engineImage } from '../../engine/engine-image.ts'
-import { commonLayers, completeImages, loadImage, NOT_LOADED, tagImage } from '../../engine/image-store.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
+import {
+  commonLayers,
+  completeImages,
+  type EngineImage,
+  engineImage,
+  loadImage,
+  NOT_LOADED,
+  tagImage,
+} from '../../engine/image-store.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../../http/call.ts'
 import { managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'

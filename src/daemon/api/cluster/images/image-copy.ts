@@ -7,8 +7,17 @@ import type { PushLine } from '../../../../api/images/json.ts'
 import type { Platform } from '../../../../api/spec.ts'
 import { CodedError, errorCode } from '../../../../lib/errors.ts'
 import type { Engine } from '../../../engine/engine.ts'
-import { type EngineImage, engineImage, isSameImage } from '../../engine/engine-image.ts'
-import { commonLayers, completeImages, loadImage, NOT_LOADED, saveImage, tagImage } from '../../engine/image-store.ts'
+import {
+  commonLayers,
+  completeImages,
+  type EngineImage,
+  engineImage,
+  isSameImage,
+  loadImage,
+  NOT_LOADED,
+  saveImage,
+  tagImage,
+} from '../../engine/image-store.ts'
 import { type ArchivePlan, planArchive, planBareArchive, rewriteArchive } from './image-archive.ts'
 import { type ImageContents, type ImageVariant, imageContents } from './image-contents.ts'
 import { isNative, variantFor } from './image-platform.ts'

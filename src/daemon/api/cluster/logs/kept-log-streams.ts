@@ -9,7 +9,7 @@ import { Scope } from '../../../../lib/async/scope.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
 
 export interface KeptRequest {
   readonly nodes: readonly Node[]

@@ -2,7 +2,7 @@
 
 import { Scope } from '../../../../lib/async/scope.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
-import type { StateAccess } from '../../access/state-access.ts'
+import type { StateAccess } from '../../cluster-access.ts'
 import type { Call } from '../../http/call.ts'
 
 /** Where a log is written to, until `signal` aborts. */

@@ -21,12 +21,10 @@ import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../.
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../../../engine/engine-json.ts'
 import { networkPartOf, noSuchNetwork } from '../../../engine/network-parts.ts'
-import type { NetworkAccess } from '../../access/network-access.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
-import { pruneEngineNetworks } from '../../engine/engine-prune.ts'
+import type { NetworkAccess, StreamAccess } from '../../cluster-access.ts'
+import { parsePruneTime, pruneEngineNetworks } from '../../engine/engine-prune.ts'
 import { shownDriver, shownPart } from '../../engine/network-view.ts'
 import { passThrough } from '../../engine/pass-through.ts'
-import { parsePruneTime } from '../../engine/prune-time.ts'
 import {
   booleanParameter,
   type Call,

@@ -7,7 +7,7 @@ import type { StoreView } from '../../../../manager/store/types.ts'
 import { attachmentKeys } from '../../../../worker/docker/attachments-in-use.ts'
 import { TASK_ID_LABEL } from '../../../../worker/docker/container-body.ts'
 import { asList, asObject, asText, parseJson } from '../../../engine/engine-json.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { ClusterEngines, readyNodes } from '../../view/cluster-engines.ts'
 

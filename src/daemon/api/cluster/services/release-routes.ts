@@ -1,18 +1,27 @@
-// `/swarmd/stacks/{name}/releases` and `/swarmd/stacks/{name}/rollback`: deploys a stack, rolls it back, and shows its history.
+// `/swarmd/stacks/{name}/releases`, `/rollback` and `/plan`: deploys a stack, rolls it back, shows its history, and lists what a deployment
+// would change.
 
 import { createHash } from 'node:crypto'
-import { LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
+import { hasFeature, LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import { holderOf } from '../../../../api/rbac/caller.ts'
 import type { ReleaseAnswer, ReleaseOptions } from '../../../../api/releases/json.ts'
 import { deployDecoder, rollbackDecoder } from '../../../../api/releases/release-decoder.ts'
+import { wantedStackDecoder } from '../../../../api/stack-decoder.ts'
+import { ANY_STACK } from '../../../../api/stack-plan.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
 import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
 import { type Deployment, deployWithObjects } from '../../../../manager/control/stacks/release-objects.ts'
+import { withRelease } from '../../../../manager/control/stacks/release-plan.ts'
+import { planStackDeployment } from '../../../../manager/control/stacks/stack-plan.ts'
 import { removeHistory, rollBackRelease } from '../../../../manager/control/stacks/store-release.ts'
+import { authorizePlan } from '../../../../manager/rbac/authorize-plan.ts'
 import { readingView } from '../../../../manager/rbac/scoped-view.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
+import { surplusObjects } from '../../../../manager/releases/clean-up.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
 import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
 import { type ClusterRoute, decodePart, leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
@@ -93,4 +102,31 @@ function answer(call: Call, { view }: ManagerState, stored: Deployment): void {
     Warnings,
     ...cleaned,
   } satisfies ReleaseAnswer)
+}
+
+/** The routes that plan a deployment without changing anything. `/swarmd/plan` is for objects of any stack. */
+export function stackRoutes(): readonly Route[] {
+  return [
+    managerRoute(
+      'POST',
+      '/swarmd/stacks/{id}/plan',
+      { action: 'deploy', object: 'stack', recorded: false },
+      async (call, state) => {
+        if (call.id === '') throw refusal('invalid stack name: ""')
+        sendPlan(call, state.view, call.id)
+      },
+    ),
+    managerRoute('POST', '/swarmd/plan', { action: 'deploy', object: 'stack', recorded: false }, async (call, state) =>
+      sendPlan(call, state.view, ANY_STACK),
+    ),
+  ]
+}
+
+function sendPlan(call: Call, view: StoreView, stack: string): void {
+  const wanted = decodeJson(call, wantedStackDecoder)
+  const plan = planStackDeployment(view, stack, wanted)
+  if (call.rights.role !== 'admin') authorizePlan(view, call, wanted, plan.Actions)
+  const surplus = stack !== ANY_STACK &&
+    hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
+  sendJson(call, 200, { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus })
 }

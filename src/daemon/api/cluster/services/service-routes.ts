@@ -25,8 +25,7 @@ import {
 } from '../../../../manager/render/render.ts'
 import { find, findOptional } from '../../../../manager/store/lookup.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
-import type { StateAccess } from '../../access/state-access.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
+import type { StateAccess, StreamAccess } from '../../cluster-access.ts'
 import { failedLookUp } from '../../engine/failed-look-ups.ts'
 import {
   booleanParameter,

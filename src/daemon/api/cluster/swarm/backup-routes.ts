@@ -1,17 +1,22 @@
-// GET /swarmd/backup: the state of the whole cluster, encrypted for the recipient in the request. The state contains secrets, so no route
-// returns it unencrypted.
+// The routes for backups and for recovery from them. A backup is the state of the whole cluster. It contains secrets, so it is sent only
+// encrypted, for the recipient in the request.
 
+import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup/backup-archive.ts'
+import { object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { Mutex } from '../../../../lib/async/mutex.ts'
 import { isAgeRecipient } from '../../../../lib/crypto/age-recipient.ts'
+import { formatTime } from '../../../../lib/time/clock.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
+import type { StoredSnapshot } from '../../../../raft/raft-storage.ts'
+import { remoteAddress } from '../../../addresses.ts'
 import { sealedBackup } from '../../../backup/sealed-backup.ts'
-import type { DiskAccess } from '../../access/disk-access.ts'
-import { type Call, parameter, writeChunk } from '../../http/call.ts'
+import type { DiskAccess, MembershipAccess } from '../../cluster-access.ts'
+import { type Call, decodeJson, parameter, sendEmpty, sendJson, writeChunk } from '../../http/call.ts'
 import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
-import { requireManager } from '../../node-state.ts'
+import { isFree, requireManager, swarmExists } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { snapshotIndex } from './swarm-routes.ts'
+import { refuseEnginesSwarm, snapshotIndex } from './swarm-routes.ts'
 
 const CHUNK_BYTES = 1024 * 1024
 
@@ -52,4 +57,86 @@ export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): rea
       },
     ),
   ]
+}
+
+/** Lists the earlier cluster states on this manager's disk. These routes need no leader, because the quorum may be lost. */
+export function snapshotRoutes({ cluster }: ServerContext<DiskAccess>): readonly Route[] {
+  return [
+    nodeRoute('GET', '/swarmd/snapshots', { action: 'administer', object: 'cluster' }, async (call) => {
+      requireManager(call.state())
+      sendJson(call, 200, cluster.snapshots().map(snapshotJson))
+    }),
+    nodeRoute('GET', '/swarmd/snapshots/{id}', { action: 'administer', object: 'cluster' }, async (call) => {
+      requireManager(call.state())
+      sendJson(call, 200, snapshotContents(await cluster.snapshotState(snapshotIndex(call.id))))
+    }),
+  ]
+}
+
+function snapshotJson({ index, term, sizeBytes, replacedMs }: StoredSnapshot): object {
+  return {
+    Index: index,
+    Term: term,
+    SizeBytes: sizeBytes,
+    ...(replacedMs !== undefined && { ReplacedAt: formatTime(replacedMs) }),
+  }
+}
+
+/** Lists a snapshot's services with their specs. Networks, secrets and configs appear only by name, so that no secret is sent. */
+function snapshotContents(view: StoreView): object {
+  const named = (kind: 'network' | 'secret' | 'config') => view.list(kind).map(({ spec }) => spec.Name ?? '')
+  return {
+    Nodes: view
+      .list('node')
+      .map(({ id, description, role }) => ({ ID: id, Hostname: description.Hostname ?? '', Role: role })),
+    Services: view.list('service').map(({ id, meta, spec }) => ({ ID: id, UpdatedAt: meta.updatedAt, Spec: spec })),
+    Networks: named('network'),
+    Secrets: named('secret'),
+    Configs: named('config'),
+  }
+}
+
+const MAX_AWAIT_MS = 7 * 24 * 3_600_000
+
+const rejoinDecoder = object<{ readonly Address?: string }>({ Address: text })
+
+/** `restore` creates a cluster from a backup on this machine. `rejoin` tells this node the new address of a manager. */
+export function restoreRoutes(server: ServerContext<MembershipAccess>): readonly Route[] {
+  return [
+    nodeRoute(
+      'POST',
+      '/swarmd/restore',
+      { action: 'administer', object: 'machine', maxBodyBytes: MAX_BACKUP_BYTES },
+      (call) => restore(server, call),
+    ),
+    nodeRoute('POST', '/swarmd/rejoin', { action: 'administer', object: 'machine' }, async (call) => {
+      const { Address = '' } = decodeJson(call, rejoinDecoder)
+      if (Address === '') throw refusal('the address of a manager is necessary')
+      await server.cluster.rejoin(remoteAddress(Address))
+      sendEmpty(call, 200)
+    }),
+  ]
+}
+
+/** Restores the backup in the request's body. The client has decrypted it, so that this machine never gets the backup's key. */
+async function restore({ cluster, engine, events }: ServerContext<MembershipAccess>, call: Call): Promise<void> {
+  if (!isFree(call.state())) throw swarmExists()
+  const availability = (['active', 'pause', 'drain'] as const).find((each) => each === parameter(call, 'availability'))
+  if (availability === undefined)
+    throw refusal(`invalid availability ${JSON.stringify(parameter(call, 'availability'))}`)
+  const awaited = parameter(call, 'awaitNodesMs')
+  if (!/^\d{1,9}$/.test(awaited) || Number(awaited) > MAX_AWAIT_MS)
+    throw refusal(`invalid awaitNodesMs ${JSON.stringify(awaited)}: must be 0 to ${MAX_AWAIT_MS}`)
+  const backup = await readBackup(call.body)
+  await refuseEnginesSwarm(engine)
+  const nodeId = await cluster.restore({
+    listenAddress: parameter(call, 'listenAddr'),
+    advertiseAddress: parameter(call, 'advertiseAddr'),
+    dataPathAddress: parameter(call, 'dataPathAddr'),
+    availability,
+    backup,
+    awaitNodesMs: Number(awaited),
+  })
+  events.refresh()
+  sendJson(call, 200, nodeId)
 }

@@ -4,7 +4,7 @@
 import { object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { CodedError } from '../../../../lib/errors.ts'
-import type { StreamAccess } from '../../access/stream-access.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
 import { decodeJson, sendEmpty } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'

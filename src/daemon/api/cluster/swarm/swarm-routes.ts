@@ -18,8 +18,7 @@ import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import { remoteAddress } from '../../../addresses.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { asObject, asText } from '../../../engine/engine-json.ts'
-import type { DiskAccess } from '../../access/disk-access.ts'
-import type { MembershipAccess } from '../../access/membership-access.ts'
+import type { DiskAccess, MembershipAccess } from '../../cluster-access.ts'
 import {
   booleanParameter,
   type Call,

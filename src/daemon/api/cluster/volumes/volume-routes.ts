@@ -23,7 +23,7 @@ import {
   stopMove,
   volumeRenderer,
 } from '../../../../manager/control/volumes/volumes.ts'
-import type { VolumeAccess } from '../../access/volume-access.ts'
+import type { VolumeAccess } from '../../cluster-access.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
