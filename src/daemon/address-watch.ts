@@ -17,7 +17,7 @@ import { readJson } from './json-file.ts'
 
 export type MemberAddresses = Pick<Membership, 'listenAddress' | 'advertiseAddress' | 'dataPathAddress'>
 
-export interface AddressNews {
+export interface AddressChange {
   /** The node's new addresses; undefined if they have not changed. */
   readonly next: MemberAddresses | undefined
   readonly problems: readonly DataPlaneProblem[]
@@ -46,7 +46,7 @@ export class AddressWatch {
   }
 
   /** Calls `listener` at the start and after each change of the machine's addresses, until `signal` aborts. */
-  async run(listener: (news: AddressNews) => void, signal: AbortSignal): Promise<void> {
+  async run(listener: (news: AddressChange) => void, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
     let seen: string | undefined
     while (!signal.aborted) {
@@ -62,7 +62,7 @@ export class AddressWatch {
   }
 
   /** Compares the node's addresses with those that the machine has now. Returns undefined if the machine's addresses cannot be read. */
-  async look(): Promise<AddressNews | undefined> {
+  async look(): Promise<AddressChange | undefined> {
     const { listenAddress, advertiseAddress, dataPathAddress } = this.#options.membership
     const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...SURVEY_ARGS])])
     if (listing.status !== 0) return undefined

@@ -39,7 +39,7 @@ import { KernelMeter } from '../worker/usage/kernel-meter.ts'
 import { MemoryWatch } from '../worker/usage/memory-watch.ts'
 import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
-import { type AddressNews, AddressWatch, type MemberAddresses } from './address-watch.ts'
+import { type AddressChange, AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { boundHost, hostOf, localAddress } from './addresses.ts'
 import { ContainerAttachments } from './container-attachments.ts'
 import { disksOf } from './disk/disk-level.ts'
@@ -218,7 +218,7 @@ export class ClusterNode {
         TLSInfo: this.#tlsInfo(),
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
         ...(this.managerRole.backups?.problem && { BackupProblem: this.managerRole.backups.problem }),
-        ...(options.identityFile.unlockKey && clearKeys(this.managerRole.foldersWithClearKeys())),
+        ...(options.identityFile.unlockKey && clearKeys(this.managerRole.foldersWithUnencryptedKeys())),
         ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
         ...this.#memory.description(),
         ...this.#agent.requests.description(),
@@ -359,7 +359,7 @@ export class ClusterNode {
     scope.spawn('requests', (running) => this.#agent.requests.run(running, this.#options.servesMetrics === true))
     scope.spawn('memory', (running) => this.#memory.run(running))
     scope.spawn('addresses', (running) =>
-      new AddressWatch(this.#options).run((news) => this.#onAddressNews(news), running),
+      new AddressWatch(this.#options).run((news) => this.#onAddressChange(news), running),
     )
     scope.spawn('certificate', (running) => this.#renewer.run({ signal: running }))
     if (!mayBeClone) startManager()
@@ -432,7 +432,7 @@ export class ClusterNode {
     }
   }
 
-  #onAddressNews({ next, problems }: AddressNews): void {
+  #onAddressChange({ next, problems }: AddressChange): void {
     for (const { code, message } of problems)
       this.#options.log.error({ code, reason: message }, 'this node has lost an address')
     this.#agent.setOwnProblems(problems)

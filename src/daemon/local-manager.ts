@@ -166,7 +166,7 @@ export class LocalManager {
   }
 
   /** Whether this manager's keys on disk are encrypted with the cluster's unlock key, or not encrypted if the cluster has none. */
-  get keysAreSettled(): boolean {
+  get keysMatchAutolock(): boolean {
     const cluster = this.manager.store.cluster()
     return cluster !== undefined && this.#autolock.isSettled(unlockKeyBytes(cluster.unlockKey))
   }

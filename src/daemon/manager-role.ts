@@ -81,13 +81,13 @@ export class ManagerRole {
   }
 
   /** Whether the encryption of this manager's keys on disk matches the cluster's autolock setting. */
-  get keysAreSettled(): boolean {
-    return this.#local?.keysAreSettled === true
+  get keysMatchAutolock(): boolean {
+    return this.#local?.keysMatchAutolock === true
   }
 
   /** Folders with old keys that swarmd has moved out of the way. Autolock does not encrypt these keys. */
-  foldersWithClearKeys(): readonly string[] {
-    return this.#files.foldersWithClearKeys()
+  foldersWithUnencryptedKeys(): readonly string[] {
+    return this.#files.foldersWithUnencryptedKeys()
   }
 
   /** The manager's scheduled backups; undefined while this node has no manager. */

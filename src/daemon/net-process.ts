@@ -46,7 +46,7 @@ export function netProgram(): string {
 /** @throws {CodedError} DATA_PLANE_UNAVAILABLE */
 export async function startNetProcess(options: NetProcessOptions): Promise<void> {
   const path = searchPath()
-  const lacking = await whatIsLacking(path)
+  const lacking = await missingRequirement(path)
   if (lacking) throw new CodedError('DATA_PLANE_UNAVAILABLE', `overlay networks do not work on this node: ${lacking}`)
   if (hasUnit(options.runDirectory)) return startUnit()
   await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
@@ -103,7 +103,7 @@ function searchPath(): string {
   return [...given, ...SYSTEM_FOLDERS.filter((folder) => !given.includes(folder))].join(delimiter)
 }
 
-async function whatIsLacking(path: string): Promise<string | undefined> {
+async function missingRequirement(path: string): Promise<string | undefined> {
   if (process.getuid?.() !== 0) return 'swarmd does not run as root'
   const missing = await missingCapability()
   if (missing) return `swarmd runs without the capability ${missing}`

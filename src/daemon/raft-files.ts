@@ -45,7 +45,7 @@ export class RaftFiles {
     this.#clearKeys = new ClearKeys(options.directory)
   }
 
-  foldersWithClearKeys(): readonly string[] {
+  foldersWithUnencryptedKeys(): readonly string[] {
     return this.#clearKeys.folders()
   }
 

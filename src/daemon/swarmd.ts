@@ -266,7 +266,7 @@ export class Swarmd {
     const before = await this.#membershipFile.read()
     if (!running.manager && !running.damage) throw notManager()
     if (!before) throw missingFile(this.#membershipFile.path)
-    const addresses = this.#addressesAgain(request, before)
+    const addresses = this.#addressesForForcedCluster(request, before)
     // Without its identity file, this manager could not restart, so it must not become the cluster's only manager.
     if (!(await this.#identityFile.read())) throw missingFile(this.#identityFile.path)
     await this.#runner.stop()
@@ -294,7 +294,7 @@ export class Swarmd {
    * Returns this manager's previous addresses, unless the request contains new ones. The default listen address does not count as new,
    * because the CLI always sends it.
    */
-  #addressesAgain(request: InitRequest, before: Membership): NodeAddresses {
+  #addressesForForcedCluster(request: InitRequest, before: Membership): NodeAddresses {
     const { listenAddress, advertiseAddress, dataPathAddress } = request
     if (advertiseAddress || (listenAddress && listenAddress !== DEFAULT_LISTEN_ADDRESS)) {
       return this.#chooseAddresses(request)
@@ -374,7 +374,7 @@ export class Swarmd {
       this.#runner.start(node)
       if ('first' in how)
         await this.#runner.waitUntil(
-          () => node.manager?.isLeader === true && node.managerRole.keysAreSettled,
+          () => node.manager?.isLeader === true && node.managerRole.keysMatchAutolock,
           INIT_TIMEOUT_MS,
         )
       else await this.#runner.waitUntil(() => how.role === 'worker' || node.manager !== undefined, JOIN_TIMEOUT_MS)

@@ -24,7 +24,7 @@ export interface CoreDriverOptions {
    * how long the leader waits before it tells followers of a commit in a separate message; the next append often tells
    * them earlier
    */
-  readonly commitNewsMs: number
+  readonly commitNotifyDelayMs: number
   /** Called for each batch of the core's output, as soon as writing the batch to disk has begun. */
   readonly onReady: (ready: Ready) => void
   /** called with an error that stops the node */
@@ -75,7 +75,7 @@ export class CoreDriver {
         if (!ready) break
         this.#perform(ready)
       }
-      this.#tellCommitLater()
+      this.#notifyCommitLater()
     } catch (error) {
       this.#fail(error)
     }
@@ -91,13 +91,13 @@ export class CoreDriver {
    * Tells followers of a commit after a short delay. If a client writes one entry after the other, the next append
    * tells them earlier, and no separate message is needed.
    */
-  #tellCommitLater(): void {
-    const { core, clock, commitNewsMs } = this.#options
-    const owed = this.#news || this.#stopped ? 0 : core.owedCommit
+  #notifyCommitLater(): void {
+    const { core, clock, commitNotifyDelayMs } = this.#options
+    const owed = this.#news || this.#stopped ? 0 : core.unsentCommit
     if (owed === 0) return
-    this.#news = clock.setTimer(commitNewsMs, () => {
+    this.#news = clock.setTimer(commitNotifyDelayMs, () => {
       this.#news = undefined
-      this.input(() => core.tellCommit(owed))
+      this.input(() => core.notifyCommit(owed))
     })
   }
 

@@ -38,9 +38,9 @@ export interface CoreLimits {
   readonly maxPendingRequests: number
   /**
    * True: the leader tells followers of a commit only with the next append or heartbeat, or when the driver calls
-   * `tellCommit`. False: it tells them at once, in a separate message.
+   * `notifyCommit`. False: it tells them at once, in a separate message.
    */
-  readonly commitNewsWaits: boolean
+  readonly delaysCommitNotify: boolean
 }
 
 export interface CoreOptions {
@@ -149,5 +149,5 @@ export const DEFAULT_LIMITS: CoreLimits = {
   maxUncommittedBytes: 32 * 1024 * 1024,
   maxReadyBytes: 1024 * 1024,
   maxPendingRequests: 16_384,
-  commitNewsWaits: false,
+  delaysCommitNotify: false,
 }

@@ -42,9 +42,9 @@ export class RaftCore {
   #leader: RaftId | '' = ''
   #leadership: Leadership | undefined
   /** how many election timeouts this member skips before it campaigns; 0 unless `setReluctant` has turned that on */
-  #campaignsToPass = 0
+  #timeoutsToSkip = 0
   /** how many election timeouts this member has skipped since it last knew a leader */
-  #campaignsPassed = 0
+  #timeoutsSkipped = 0
   /** This member has acknowledged the entries up to `index` to the leader of `term`. */
   #acknowledged = { term: 0, index: 0 }
   /** a received snapshot that has replaced the log in memory, and that the driver has not been given yet */
@@ -82,7 +82,7 @@ export class RaftCore {
       if (!this.#leadership.tick()) this.#follow('')
     } else if (this.#election.tick()) {
       this.#lead('')
-      if (this.#campaignsPassed < this.#campaignsToPass) this.#campaignsPassed++
+      if (this.#timeoutsSkipped < this.#timeoutsToSkip) this.#timeoutsSkipped++
       else this.#campaign('pre-vote')
     }
     this.#settle()
@@ -98,9 +98,9 @@ export class RaftCore {
   /** Makes this member skip some election timeouts before it campaigns, so that another member is likely to become the leader. */
   setReluctant(isReluctant: boolean): void {
     const timeouts = isReluctant ? RELUCTANT_TIMEOUTS : 0
-    if (timeouts === this.#campaignsToPass) return
-    this.#campaignsToPass = timeouts
-    this.#campaignsPassed = 0
+    if (timeouts === this.#timeoutsToSkip) return
+    this.#timeoutsToSkip = timeouts
+    this.#timeoutsSkipped = 0
   }
 
   /** @throws {CodedError} RAFT_STATE_LOST if the message shows that this member has lost acknowledged entries */
@@ -167,17 +167,17 @@ export class RaftCore {
     this.#settle()
   }
 
-  /** The commit index if some followers do not know it yet; otherwise 0. Pass it to `tellCommit` after a short delay. */
-  get owedCommit(): number {
-    return this.#leadership?.owedCommit ?? 0
+  /** The commit index if some followers do not know it yet; otherwise 0. Pass it to `notifyCommit` after a short delay. */
+  get unsentCommit(): number {
+    return this.#leadership?.unsentCommit ?? 0
   }
 
   /**
    * Tells followers that entries up to `index` are committed, unless an append has told them already. Needed only with
-   * `CoreLimits.commitNewsWaits`.
+   * `CoreLimits.delaysCommitNotify`.
    */
-  tellCommit(index: number): void {
-    this.#leadership?.tellCommit(index)
+  notifyCommit(index: number): void {
+    this.#leadership?.notifyCommit(index)
   }
 
   /** Call this when a message to `peer` was dropped, or the connection to `peer` has closed. */
@@ -509,7 +509,7 @@ export class RaftCore {
   #lead(leader: RaftId | ''): void {
     if (leader === this.#leader) return
     this.#leader = leader
-    if (leader !== '') this.#campaignsPassed = 0
+    if (leader !== '') this.#timeoutsSkipped = 0
     this.#requests.leaderChanged()
   }
 

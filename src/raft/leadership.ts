@@ -51,7 +51,7 @@ export class Leadership {
    * The next `flush` must tell followers that entries up to this index are committed, even if there are no new entries
    * to send.
    */
-  #tellTo = 0
+  #notifyCommitIndex = 0
 
   constructor(context: CoreContext) {
     this.#context = context
@@ -132,12 +132,12 @@ export class Leadership {
     } else {
       this.#reads.add(from, session, requestIds)
       // The follower that asks must apply all entries up to the commit index before it reads, so it is told that index at once.
-      if (from !== this.#context.id) this.tellCommit(log.commit)
+      if (from !== this.#context.id) this.notifyCommit(log.commit)
     }
   }
 
   /** The commit index if some follower has not been told of it yet; otherwise 0. */
-  get owedCommit(): number {
+  get unsentCommit(): number {
     const { log } = this.#context
     for (const progress of this.#peers.values())
       if (!progress.paused && progress.sentCommit < Math.min(log.commit, progress.next - 1)) return log.commit
@@ -145,8 +145,8 @@ export class Leadership {
   }
 
   /** The next flush tells all followers that entries up to `index` are committed. */
-  tellCommit(index: number): void {
-    this.#tellTo = Math.max(this.#tellTo, index)
+  notifyCommit(index: number): void {
+    this.#notifyCommitIndex = Math.max(this.#notifyCommitIndex, index)
   }
 
   transfer(to: RaftId): RefusalCode | undefined {
@@ -266,7 +266,7 @@ export class Leadership {
    */
   end(handOver: boolean): void {
     if (handOver) {
-      this.tellCommit(this.#context.log.commit)
+      this.notifyCommit(this.#context.log.commit)
       this.flush()
       const [successor] = this.#context.membership.conf.voters
         .map((id) => ({ id, match: this.#peers.get(id)?.match ?? 0 }))
@@ -320,7 +320,7 @@ export class Leadership {
   #needsAppend(progress: Progress): boolean {
     if (progress.paused) return false
     const { log, limits } = this.#context
-    const commit = limits.commitNewsWaits ? this.#tellTo : log.commit
+    const commit = limits.delaysCommitNotify ? this.#notifyCommitIndex : log.commit
     return progress.next <= log.lastIndex || progress.sentCommit < Math.min(commit, progress.next - 1)
   }
 

@@ -59,7 +59,7 @@ export interface RaftConfig {
    * How long the leader waits before it tells followers of a commit in a separate message; 0: it tells them at once.
    * The next append often tells them earlier. Reads do not wait for it.
    */
-  readonly commitNewsMs: number
+  readonly commitNotifyDelayMs: number
   /** random delay between the end of the leader's process and this node's first attempt to replace it */
   readonly leaderLossJitterMs: readonly [min: number, max: number]
   readonly limits: Partial<CoreLimits>
@@ -75,7 +75,7 @@ export const DEFAULT_RAFT_CONFIG: RaftConfig = {
   applySliceMs: 10,
   requestTimeoutMs: 10_000,
   maxPendingProposals: 4_096,
-  commitNewsMs: 10,
+  commitNotifyDelayMs: 10,
   leaderLossJitterMs: [10, 60],
   limits: {},
 }

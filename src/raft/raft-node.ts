@@ -348,9 +348,9 @@ export class RaftNode<Result> {
       }
     }
     if (this.#scope.signal.aborted) return
-    const { commitNewsMs } = this.#config
+    const { commitNotifyDelayMs } = this.#config
     const limits = {
-      commitNewsWaits: commitNewsMs > 0,
+      delaysCommitNotify: commitNotifyDelayMs > 0,
       startWaitTicks: START_WAIT * this.#electionTicks,
       ...this.#config.limits,
     }
@@ -392,7 +392,7 @@ export class RaftNode<Result> {
       metrics: this.metrics,
       snapshots,
       apply,
-      commitNewsMs,
+      commitNotifyDelayMs,
       onConf: (conf) => this.#onConf(conf),
       onReady: (ready) => this.#onReady(ready),
       onError,

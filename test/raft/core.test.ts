@@ -235,29 +235,29 @@ t.test('proposals of one turn share an append', async (t) => {
 })
 
 t.test('a delayed commit index is sent with the next append, read or heartbeat, or after its time limit', async (t) => {
-  const member = new Member({ limits: { commitNewsWaits: true } }).lead()
+  const member = new Member({ limits: { delaysCommitNotify: true } }).lead()
   const news = () =>
     member.messages
       .splice(0)
       .flatMap((sent) =>
         sent.kind === 'append' || sent.kind === 'heartbeat' ? [`${sent.kind} ${sent.to} ${sent.commit}`] : [],
       )
-  t.equal(member.core.owedCommit, 2, 'the entry that opens the term')
+  t.equal(member.core.unsentCommit, 2, 'the entry that opens the term')
   member.propose('one')
   t.same(news(), ['append b 2', 'append c 2'])
   member.answer(3)
   t.same(news(), [], 'it is committed, and nobody is told')
-  const owed = member.core.owedCommit
+  const owed = member.core.unsentCommit
   member.propose('two')
   t.same(news(), ['append b 3', 'append c 3'])
   member.answer(4)
-  member.core.tellCommit(owed)
+  member.core.notifyCommit(owed)
   member.pump()
   t.same(news(), [], 'what was to be told then is known by now')
-  member.core.tellCommit(member.core.owedCommit)
+  member.core.notifyCommit(member.core.unsentCommit)
   member.pump()
   t.same(news(), ['append b 4', 'append c 4'])
-  t.equal(member.core.owedCommit, 0)
+  t.equal(member.core.unsentCommit, 0)
 
   member.propose('three')
   member.answer(5)

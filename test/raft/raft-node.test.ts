@@ -84,7 +84,7 @@ t.test('a resting leader that is cut off steps down and is replaced as fast as a
 })
 
 t.test('a follower begins to write an entry before it applies the one before', async (t) => {
-  const cluster = new SimulatedCluster(5, { commitNewsMs: 60_000 })
+  const cluster = new SimulatedCluster(5, { commitNotifyDelayMs: 60_000 })
   const [leader, follower] = await cluster.grow(2)
   const disk = cluster.disk('n2')
   const { machine } = follower!

@@ -46,7 +46,7 @@ export interface PressureLimit {
 /** Disk pressure ends when the free space has risen to this many times the pressure limit. */
 const RELIEF = 1.5
 /** The free space is reported again only after it has changed by this share. */
-const NEWS_SHARE = 0.25
+const REPORTED_CHANGE_SHARE = 0.25
 
 function isUnderPressure(wasUnder: boolean, space: DiskSpace, limit: PressureLimit | undefined): boolean {
   if (limit === undefined) return false
@@ -78,7 +78,8 @@ export function nextPressure(
     devices.add(space.device)
     if (!RefusesWrites && (isSecond || !isUnderPressure(known !== undefined, space, limit))) continue
     const isNews =
-      known === undefined || Math.abs(known.FreeBytes - space.freeBytes) > NEWS_SHARE * Math.max(known.FreeBytes, 1)
+      known === undefined ||
+      Math.abs(known.FreeBytes - space.freeBytes) > REPORTED_CHANGE_SHARE * Math.max(known.FreeBytes, 1)
     now.push({
       Path: space.path,
       FreeBytes: isNews ? space.freeBytes : known.FreeBytes,

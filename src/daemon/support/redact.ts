@@ -19,7 +19,7 @@ const KNOWN_NAMES =
  * Values of environment variables are removed from logs only if they have at least this length. Shorter ones (`info`, `8080`) appear there
  * for other reasons.
  */
-const TELLING_LENGTH = 8
+const MIN_REDACTED_LENGTH = 8
 const SECRET_NAMES = /^data$|passw|token|secret_?key|private|authorization|registryauth|cakey|unlock|credentials?$/i
 
 /** A deep copy without values of environment variables, commands, labels, driver options and payloads. */
@@ -82,7 +82,7 @@ export function* secretsOf(view: StoreView): Iterable<string> {
   for (const { spec } of view.list('secret')) yield* spellings(spec.Data ?? '')
   for (const { spec } of view.list('config')) yield* spellings(spec.Data ?? '')
   for (const { spec, previousSpec, registryAuth, previousRegistryAuth } of view.list('service')) {
-    yield* [...wordsOf(spec), ...wordsOf(previousSpec)].filter((word) => word.length >= TELLING_LENGTH)
+    yield* [...wordsOf(spec), ...wordsOf(previousSpec)].filter((word) => word.length >= MIN_REDACTED_LENGTH)
     for (const auth of [registryAuth, previousRegistryAuth]) if (auth !== '') yield* loginWords(auth)
   }
   for (const { address } of view.list('channel')) yield address

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import { Duplex, type Readable, type Writable } from 'node:stream'
 import { CodedError, errorCode } from '../errors.ts'
 
-const MAX_COMPLAINT_CHARACTERS = 4096
+const MAX_STDERR_CHARACTERS = 4096
 
 export class CommandConnection extends Duplex {
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
@@ -36,7 +36,7 @@ export class CommandConnection extends Duplex {
     // exit code says why.
     child.stdin.on('error', () => {})
     child.stderr.on('data', (chunk: Buffer) => {
-      this.#complaint = `${this.#complaint}${chunk.toString()}`.slice(-MAX_COMPLAINT_CHARACTERS)
+      this.#complaint = `${this.#complaint}${chunk.toString()}`.slice(-MAX_STDERR_CHARACTERS)
     })
     child.stdout.on('data', (chunk: Buffer) => {
       if (!this.push(chunk)) child.stdout.pause()

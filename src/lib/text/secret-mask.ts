@@ -1,7 +1,7 @@
 // Redacts known secrets from a program's output.
 
 /** Shorter secrets are not redacted, because such text also appears in output by chance. */
-const TELLING_LENGTH = 4
+const MIN_REDACTED_LENGTH = 4
 const MASK = '***'
 
 export class SecretMask {
@@ -12,7 +12,7 @@ export class SecretMask {
   constructor(secrets: readonly string[]) {
     const lines = secrets.flatMap((secret) => secret.split('\n').map((line) => line.trim()))
     this.#hidden = [...new Set(lines)]
-      .filter((line) => line.length >= TELLING_LENGTH)
+      .filter((line) => line.length >= MIN_REDACTED_LENGTH)
       .sort((a, b) => b.length - a.length)
   }
 

@@ -36,7 +36,7 @@ export class AwakeClock implements Clock {
    */
   static of(clock: Clock, lookMs: number = LOOKS.close): AwakeClock {
     if (!(clock instanceof AwakeClock)) return new AwakeClock(clock, lookMs)
-    if (lookMs < clock.#lookMs) clock.#lookCloser(lookMs)
+    if (lookMs < clock.#lookMs) clock.#shortenCheckInterval(lookMs)
     return clock
   }
 
@@ -66,7 +66,7 @@ export class AwakeClock implements Clock {
 
   setTimer(delayMs: number, fire: () => void): Timer {
     if (delayMs <= 0) return this.real.setTimer(delayMs, fire)
-    if (this.#pending++ === 0) this.#beginLooking()
+    if (this.#pending++ === 0) this.#startChecks()
     const dueMs = this.nowMs() + delayMs
     let timer: Timer | undefined
     const wait = (leftMs: number): void => {
@@ -88,14 +88,14 @@ export class AwakeClock implements Clock {
     return { cancel }
   }
 
-  #lookCloser(lookMs: number): void {
+  #shortenCheckInterval(lookMs: number): void {
     this.nowMs()
     this.#lookMs = lookMs
     this.#nextLook?.cancel()
-    if (this.#pending > 0) this.#beginLooking()
+    if (this.#pending > 0) this.#startChecks()
   }
 
-  #beginLooking(): void {
+  #startChecks(): void {
     this.#lookedMs = this.real.nowMs()
     this.#lookedWallMs = this.real.wallMs()
     const again = (): void => {

@@ -15,7 +15,7 @@ const NO_STACKS: Rights = { role: 'viewer', stacks: [] }
  * Whether the request needs no role check. A caller that is no user or service (`machine`) is always an admin, and a request through a
  * tunnel has been authorized by the manager that opened the tunnel.
  */
-export function isBeyondRoles({ caller, via }: IncomingRequest): boolean {
+export function skipsRoleCheck({ caller, via }: IncomingRequest): boolean {
   return via === 'tunnel' || (caller.identity.kind === 'machine' && caller.as === undefined)
 }
 
@@ -28,7 +28,7 @@ export function rightsFor(request: Request, state: ClusterState, wallMs: number)
       'the cluster has roles, and the manager that you asked is too old for them: upgrade its swarmd',
     )
   }
-  if (isBeyondRoles(request)) return ADMIN
+  if (skipsRoleCheck(request)) return ADMIN
   // Only the leader checks a forwarded request, because a manager that has lost the leadership may not know a new user yet.
   if (via === 'forwarded' && !(state.kind === 'manager' && state.isLeader)) throw notLeader()
   if (state.kind !== 'manager' && caller.as !== undefined)
@@ -38,7 +38,7 @@ export function rightsFor(request: Request, state: ClusterState, wallMs: number)
 }
 
 /** Throws FORBIDDEN if the caller of an open request no longer has the rights with which the request was admitted. */
-export function requireKept({ name }: NamedRequest, before: Rights, now: Rights): void {
+export function requireRightsUnchanged({ name }: NamedRequest, before: Rights, now: Rights): void {
   // An event stream shows only the stacks that its caller had at the start, so the client must also reconnect after gaining a stack.
   if (covers(now, before) && (name.object !== 'event' || covers(before, now))) return
   throw forbidden('changed', 'your rights have changed since this request began: send it again')

@@ -11,7 +11,7 @@ import { scopedView, visibleView } from '../../../manager/rbac/scoped-view.ts'
 import type { StateAccess } from '../cluster-access.ts'
 import type { AuthorizedRequest, IncomingRequest } from '../http/authorized-request.ts'
 import type { ManagerState } from '../node-state.ts'
-import { isBeyondRoles, requireKept, rightsFor } from './admission.ts'
+import { requireRightsUnchanged, rightsFor, skipsRoleCheck } from './admission.ts'
 import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
 import { OpenRequests } from './open-requests.ts'
 import type { RequestTable } from './request-table.ts'
@@ -58,7 +58,7 @@ export class Authorizer {
     try {
       if (needsCurrentStore(request)) await this.#awaitCurrentStore(request)
       const authorized = this.#admit(request)
-      const status = await (mayOutlastRights(authorized)
+      const status = await (needsRightsWatch(authorized)
         ? this.#open.during(authorized, serve, isRaw)
         : serve(authorized))
       this.#ended(request, { kind: 'answered', status })
@@ -92,7 +92,7 @@ export class Authorizer {
   #admit(request: Entered): AuthorizedRequest {
     const rights = this.#rights(request)
     requireAction(request.caller, rights, request.name.action, { path: request.name.path })
-    const checks = isBeyondRoles(request) ? [] : [() => requireKept(request, rights, this.#rights(request))]
+    const checks = skipsRoleCheck(request) ? [] : [() => requireRightsUnchanged(request, rights, this.#rights(request))]
     const authorized: AuthorizedRequest = {
       rights,
       state: () => {
@@ -130,15 +130,15 @@ export class Authorizer {
  */
 function needsCurrentStore(request: Entered): boolean {
   const { via, name, caller } = request
-  return via === 'client' && !isBeyondRoles(request) && (name.object !== 'api' || caller.as !== undefined)
+  return via === 'client' && !skipsRoleCheck(request) && (name.object !== 'api' || caller.as !== undefined)
 }
 
 /**
  * Whether the request must be watched, so that it ends when its caller loses a right. Writes for the leader are not watched: they are
  * checked again just before they run, and admins who lower their own role must still get the answer.
  */
-function mayOutlastRights(authorized: AuthorizedRequest): boolean {
-  return !isBeyondRoles(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
+function needsRightsWatch(authorized: AuthorizedRequest): boolean {
+  return !skipsRoleCheck(authorized) && (authorized.route?.place !== 'leader' || authorized.method === 'GET')
 }
 
 /** Builds the state through which a request reads and changes the cluster. Handlers have no other access to the store. */

@@ -94,7 +94,7 @@ export class Trail {
   }
 
   /** Call this when the leader has answered and recorded the request, so that this node does not record it too. */
-  leftToLeader(): void {
+  recordedByLeader(): void {
     this.#isLeaders = true
   }
 

@@ -62,7 +62,7 @@ async function hasContainerdStore(engine: Engine): Promise<boolean> {
 export const NOT_LOADED = 'IMAGE_NOT_LOADED'
 
 /** Maximum number of an engine's images that are searched for common layers. */
-const IMAGES_LOOKED_AT = 200
+const MAX_IMAGES_SEARCHED = 200
 const MAX_ANSWER_BYTES = 1024 * 1024
 
 /**
@@ -75,7 +75,7 @@ export async function* completeImages(engine: Engine, prefix = ''): AsyncIterabl
   const images = asList(await engine.docker().listImages().catch(unlessRefused))
     .map(asObject)
     .filter(({ RepoTags }) => prefix === '' || asList(RepoTags).some((name) => asText(name).startsWith(prefix)))
-  for (const { Id } of images.slice(0, IMAGES_LOOKED_AT)) {
+  for (const { Id } of images.slice(0, MAX_IMAGES_SEARCHED)) {
     const image = await engineImage(engine, asText(Id))
     if (image && (image.isComplete || !needsProof)) yield image
   }

@@ -28,7 +28,7 @@ export interface RequestTrail {
   notes(word: string): void
   runs(body: unknown): void
   commit(): Promise<void>
-  leftToLeader(): void
+  recordedByLeader(): void
 }
 
 export interface NamedRequest {

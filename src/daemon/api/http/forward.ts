@@ -35,7 +35,7 @@ export function forward(
 ): Promise<'answered' | 'retry'> {
   return new Promise((resolve, reject) => {
     let sent = false
-    const meant = meantBy(cluster, call)
+    const meant = removalTargetId(cluster, call)
     // Only managers may set REMOVAL_HEADER, so a value from the client is dropped.
     const { [REMOVAL_HEADER]: _, ...headers } = endToEndHeaders(call.request.headers)
     // The request is forwarded with an API version that every swarmd accepts, because an older leader refuses newer versions. This is safe,
@@ -123,7 +123,7 @@ const KINDS = {
 } as const
 
 /** Returns the id of the object that the request removes; undefined if this manager does not know the object. */
-function meantBy(cluster: StateAccess, call: Call): string | undefined {
+function removalTargetId(cluster: StateAccess, call: Call): string | undefined {
   const state = cluster.state()
   const kind = KINDS[(call.path.split('/')[1] ?? '') as keyof typeof KINDS]
   if (call.method !== 'DELETE' || state.kind !== 'manager' || kind === undefined) return undefined

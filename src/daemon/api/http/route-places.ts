@@ -34,7 +34,7 @@ export class RoutePlaces {
    * acknowledged before the request.
    */
   async onManager(call: Call, handle: (state: ManagerState) => Promise<void>): Promise<void> {
-    await this.#untilLed(call, async () => {
+    await this.#retryUntilLeader(call, async () => {
       requireManager(this.#options.cluster.state())
       await this.#readIndex(call)
       await handle(requireManager(call.state()))
@@ -48,7 +48,7 @@ export class RoutePlaces {
    */
   async onLeader(call: Call, handle: (state: ManagerState) => Promise<void>, url?: string): Promise<void> {
     const { cluster, clock } = this.#options
-    await this.#untilLed(call, async () => {
+    await this.#retryUntilLeader(call, async () => {
       const state = cluster.state()
       if (call.forwarded && (state.kind !== 'manager' || !state.isLeader)) throw notLeader()
       const manager = requireManager(state)
@@ -66,7 +66,7 @@ export class RoutePlaces {
       // A leader that predates rbac writes no audit records.
       const leaderRecords = hasFeature(manager.view.cluster(), 'rbac')
       const result = await forward(cluster, clock, manager.leader, call, url)
-      if (result === 'answered' && leaderRecords) call.authorized.trail.leftToLeader()
+      if (result === 'answered' && leaderRecords) call.authorized.trail.recordedByLeader()
       return result
     })
   }
@@ -95,7 +95,7 @@ export class RoutePlaces {
   }
 
   /** Repeats `attempt` for at most LEADER_WAIT_MS while the cluster has no leader. */
-  async #untilLed(call: Call, attempt: () => Promise<'answered' | 'retry'>): Promise<void> {
+  async #retryUntilLeader(call: Call, attempt: () => Promise<'answered' | 'retry'>): Promise<void> {
     const { clock } = this.#options
     const deadlineMs = clock.nowMs() + LEADER_WAIT_MS
     let unknown = false

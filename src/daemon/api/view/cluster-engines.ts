@@ -90,7 +90,7 @@ export function isNamed({ id, description, spec }: Node, name: string): boolean 
  * Sets a header with the hostnames of the nodes that did not answer. They are URL-encoded, because a hostname may contain characters that
  * are invalid in a header.
  */
-export function tellMissing(response: ServerResponse, answers: readonly NodeAnswer[]): void {
+export function setMissingNodesHeader(response: ServerResponse, answers: readonly NodeAnswer[]): void {
   const missing = answers.filter(({ status }) => status === 0).map(({ node }) => encodeURIComponent(nameOf(node)))
   if (missing.length > 0) response.setHeader(MISSING_HEADER, missing.join(','))
 }

@@ -30,7 +30,7 @@ import {
   nodeQuery,
   refusalOf,
   requireAnswer,
-  tellMissing,
+  setMissingNodesHeader,
 } from './cluster-engines.ts'
 
 const AGAIN_MS = 1_000
@@ -68,7 +68,7 @@ export async function streamClusterEvents(
   const answers = asksNodes ? await engines.ask(asked, past.path) : []
   requireAnswer(answers)
   const refused = refusalOf(answers)
-  if (isWanted) tellMissing(response, answers)
+  if (isWanted) setMissingNodesHeader(response, answers)
   response.writeHead(refused?.status ?? 200, { 'Content-Type': refused ? 'application/json' : format.contentType })
   if (refused) {
     response.end(refused.body)

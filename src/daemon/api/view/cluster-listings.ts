@@ -16,7 +16,7 @@ import {
   nodeQuery,
   refusalOf,
   requireAnswer,
-  tellMissing,
+  setMissingNodesHeader,
 } from './cluster-engines.ts'
 import { DISK_LISTS_MINOR, diskUsage } from './disk-usage.ts'
 
@@ -42,7 +42,7 @@ export async function sendListing(
   const { nodes, path } = nodeQuery(view, kind === '/system/df' ? lists : target)
   const answers = await engines.ask(nodes, path, kind === '/system/df' ? MEASURED_MS : undefined)
   requireAnswer(answers)
-  tellMissing(response, answers)
+  setMissingNodesHeader(response, answers)
   const refused = refusalOf(answers)
   response.writeHead(refused?.status ?? 200, { 'content-type': 'application/json' })
   response.end(refused?.body ?? JSON.stringify(listingOf(kind, answers.map(parsed), self, target)))

@@ -27,7 +27,7 @@ export async function managerState(server: ServerContext, call: Call): Promise<M
  * Calls `ask`, which sends a request to the engine. Returns undefined if the answer must come from the cluster's networks alone: on a
  * manager whose engine does not run, and for a restricted caller, who may not see the engine's networks.
  */
-export async function managersAnswer<T>(call: Call, ask: () => Promise<T>): Promise<T | undefined> {
+export async function optionalEngineAnswer<T>(call: Call, ask: () => Promise<T>): Promise<T | undefined> {
   if (call.rights.role !== 'admin') return undefined
   const state = call.state()
   return state.kind === 'manager' ? unlessAbsent(state, ask) : ask()
@@ -35,6 +35,6 @@ export async function managersAnswer<T>(call: Call, ask: () => Promise<T>): Prom
 
 export async function localNetwork(server: ServerContext, call: Call, term: string): Promise<JsonObject | undefined> {
   const network = server.engine.docker().getNetwork(encodeURIComponent(term))
-  const found = await managersAnswer(call, () => network.inspect().catch(unlessRefused))
+  const found = await optionalEngineAnswer(call, () => network.inspect().catch(unlessRefused))
   return found && asObject(found)
 }

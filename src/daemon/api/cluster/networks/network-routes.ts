@@ -39,7 +39,7 @@ import { nodeRoute, type Route } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { createNetworkRoute } from './network-create.ts'
-import { localNetwork, managerState, managersAnswer } from './network-lookup.ts'
+import { localNetwork, managerState, optionalEngineAnswer } from './network-lookup.ts'
 import { recordedDetails } from './recorded-details.ts'
 import { inspectScopedNetwork, listScopedNetworks } from './scoped-networks.ts'
 import { stoppedAttachments } from './stopped-attachments.ts'
@@ -110,7 +110,7 @@ async function list(server: Server, call: Call): Promise<void> {
   const filters = parseFilters(parameter(call, 'filters'), NETWORK_FILTERS)
   const asked = async () =>
     server.engine.get(`${await server.engine.versionedPath(call.version, '/networks')}${call.search}`)
-  const answer = (await managersAnswer(call, asked)) ?? NO_NETWORKS
+  const answer = (await optionalEngineAnswer(call, asked)) ?? NO_NETWORKS
   if (answer.status !== 200) return sendAnswer(call, answer)
   const state = await managerState(server, call)
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
@@ -130,7 +130,7 @@ async function list(server: Server, call: Call): Promise<void> {
 
 /** Inspects the local network (the "part") that this node's engine has for a cluster network. */
 async function partOf(server: Server, call: Call, clusterId: string): Promise<JsonObject | undefined> {
-  const part = await managersAnswer(call, () => server.parts.find(clusterId))
+  const part = await optionalEngineAnswer(call, () => server.parts.find(clusterId))
   return part === undefined || part.hidden ? undefined : localNetwork(server, call, part.engineId)
 }
 
