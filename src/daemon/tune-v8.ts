@@ -1,7 +1,7 @@
 // V8 compiles a function to machine code only after hundreds of runs, and most clusters take days for that many writes. So a manager has it
 // compile sooner, and with less inlining, which makes each compilation cheaper. Workers repeat too little work to benefit.
 //
-// A manager also limits heap growth. By default, V8 lets a manager's heap grow to four times its live data before it collects garbage. Here a small heap
+// Heap growth is limited too. By default, V8 lets the heap grow to four times its live data before it collects garbage. Here a small heap
 // may still grow by a large share, because each collection costs time. A large heap grows by a fixed amount, to save memory.
 //
 // V8 also starts a full collection for every 64 MiB of new buffers, and then spends milliseconds on it in each further buffer allocation.

@@ -197,7 +197,7 @@ export async function fileTail(path: string): Promise<string> {
   }
 }
 
-/** The end of swarmd's own log: from the file that standard error is written to, or from systemd's journal. @throws with the reason if it cannot be read */
+/** The end of swarmd's own log, from the file of its standard error or from the journal. Throws the reason if it is unreadable. */
 export async function ownLog(): Promise<string> {
   const path = await readlink('/proc/self/fd/2')
   if (path.startsWith('/') && (await stat(path)).isFile()) return fileTail(path)
