@@ -1,6 +1,7 @@
 // Turns GET /info into a node description, as Swarm shows it.
 
 import type { NodeDescription } from '../../api/spec.ts'
+import { cut } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { SecurityInfo } from './engine-security.ts'
 
@@ -28,19 +29,15 @@ export function nodeDescription(info: EngineInfo, more: readonly EnginePlugin[] 
     (info.Plugins?.[type] ?? []).map((name) => ({ Type: type, Name: name })),
   )
   const plugins = [...new Map([...told, ...more].map((one) => [`${one.Type} ${one.Name}`, one])).values()]
+  const labels = (info.Labels ?? []).map((label) => cut(label, '='))
   return {
     Hostname: info.Name,
     Platform: { Architecture: info.Architecture, OS: info.OSType },
     Resources: { NanoCPUs: info.NCPU * 1e9, MemoryBytes: info.MemTotal },
     Engine: {
       EngineVersion: info.ServerVersion,
-      Labels: Object.fromEntries((info.Labels ?? []).map(splitLabel)),
+      Labels: Object.fromEntries(labels.map(({ before, after }) => [before, after])),
       Plugins: plugins.sort((a, b) => compareText(a.Type, b.Type) || compareText(a.Name, b.Name)),
     },
   }
-}
-
-function splitLabel(label: string): readonly [string, string] {
-  const at = label.indexOf('=')
-  return at < 0 ? [label, ''] : [label.slice(0, at), label.slice(at + 1)]
 }

@@ -15,12 +15,12 @@ import { type Clock, sleep, type Timer } from '../../lib/time/clock.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
 import { hostAddresses } from '../../overlay/report/host-facts.ts'
-import type { ProxyAccess } from '../executor.ts'
 import {
   type ContainerWatcher,
   type Executor,
   type MissingImage,
   type ObservedContainer,
+  type ProxyAccess,
   type ResolvedTask,
   taskFailed,
 } from '../executor.ts'
@@ -182,9 +182,6 @@ export class DockerExecutor implements Executor {
   }
 
   async watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
-    const released = (taskId: string) => {
-      if (this.#networks.release(taskId)) this.#sweepNetworksSoon()
-    }
     const watching: ContainerWatcher = {
       onList: (containers, withSteps) => {
         this.#networks.forget()
@@ -194,11 +191,11 @@ export class DockerExecutor implements Executor {
         watcher.onList(containers, withSteps)
       },
       onChange: (container) => {
-        if (container.state === 'exited') released(container.taskId)
+        if (container.state === 'exited') this.release(container.taskId)
         watcher.onChange(container)
       },
       onGone: (gone) => {
-        released(gone.taskId)
+        this.release(gone.taskId)
         watcher.onGone(gone)
       },
       onLost: (error, loss) => watcher.onLost(error, loss),
@@ -371,7 +368,7 @@ export class DockerExecutor implements Executor {
 
   /** Releases what is held for a task. Call this when its container was removed or could not be created. */
   #forget(taskId: string): void {
-    if (this.#networks.release(taskId)) this.#sweepNetworksSoon()
+    this.release(taskId)
     this.#networkFiles.forget(taskId)
     this.#onPlugins.delete(taskId)
     this.#withOneGateway.delete(taskId)
@@ -459,10 +456,7 @@ export class DockerExecutor implements Executor {
     const stopped = this.#tracker.stopping(containerId)
     try {
       // The request needs no grace period, because the container got it when it was created.
-      await this.#engine.docker(signal).getContainer(containerId).stop()
-      return await this.#tracker.inspect(containerId)
-    } catch (error) {
-      if (!isEngineError(error, 404)) throw error
+      await this.#engine.docker(signal).getContainer(containerId).stop().catch(unlessGone)
       return await this.#tracker.inspect(containerId)
     } finally {
       stopped()

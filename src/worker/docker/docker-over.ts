@@ -4,6 +4,7 @@
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { stringify } from 'node:querystring'
 import Docker from 'dockerode'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { readAnswer } from '../../lib/net/http-exchange.ts'
 
@@ -70,7 +71,8 @@ async function exchange({ send, broken, maxBytes }: EngineTransport, call: Dial)
   const { status, body } = await readAnswer(response, maxBytes).catch((cause: unknown) => {
     throw broken(cause)
   })
-  const json = jsonOf(body)
+  // The result must not be null: dockerode reads its fields in a callback, where nothing would catch the TypeError.
+  const json = tryJson(body) ?? {}
   if (isOk) return json
   const { message } = json as { readonly message?: unknown }
   throw new CodedError('ENGINE_ERROR', typeof message === 'string' ? message : body.trim(), { details: { status } })
@@ -93,13 +95,4 @@ function requestOf({ method, path, options = {}, authconfig }: Dial): EngineRequ
     ...(authconfig?.base64 && { 'x-registry-auth': authconfig.base64 }),
   }
   return { method, path: path.replace(/\?$/, '') + (query && `?${query}`), headers, body }
-}
-
-/** Never returns null: dockerode reads fields of the result in a callback, where nothing would catch the TypeError. */
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text) ?? {}
-  } catch {
-    return {}
-  }
 }

@@ -1,6 +1,6 @@
 // Rejects tasks whose spec has fields that this node's engine is too old for. Such an engine would silently ignore the fields.
 
-import type { ContainerSpec } from '../../api/spec.ts'
+import { type ContainerSpec, type MountSpec } from '../../api/spec.ts'
 import { taskFailed } from '../executor.ts'
 
 /** Turns `1.41` into a number for comparisons. */
@@ -13,54 +13,49 @@ interface Feature {
   readonly field: string
   /** the first engine API version with this field */
   readonly since: string
-  readonly used: (spec: ContainerSpec) => boolean
+  readonly isUsedBy: (mount: MountSpec) => boolean
 }
 
 const FEATURES: readonly Feature[] = [
   {
     field: 'Mounts.BindOptions.CreateMountpoint',
     since: '1.42',
-    used: (spec) => some(spec.Mounts, (mount) => mount.BindOptions?.CreateMountpoint === true),
+    isUsedBy: (mount) => mount.BindOptions?.CreateMountpoint === true,
   },
   {
     field: 'Mounts.BindOptions.ReadOnlyNonRecursive',
     since: '1.44',
-    used: (spec) => some(spec.Mounts, (mount) => mount.BindOptions?.ReadOnlyNonRecursive === true),
+    isUsedBy: (mount) => mount.BindOptions?.ReadOnlyNonRecursive === true,
   },
   {
     field: 'Mounts.BindOptions.ReadOnlyForceRecursive',
     since: '1.44',
-    used: (spec) => some(spec.Mounts, (mount) => mount.BindOptions?.ReadOnlyForceRecursive === true),
+    isUsedBy: (mount) => mount.BindOptions?.ReadOnlyForceRecursive === true,
   },
   {
     field: 'Mounts.VolumeOptions.Subpath',
     since: '1.45',
-    used: (spec) => some(spec.Mounts, (mount) => (mount.VolumeOptions?.Subpath ?? '') !== ''),
+    isUsedBy: (mount) => (mount.VolumeOptions?.Subpath ?? '') !== '',
   },
   {
     field: 'Mounts.TmpfsOptions.Options',
     since: '1.46',
-    used: (spec) => some(spec.Mounts, (mount) => (mount.TmpfsOptions?.Options ?? []).length > 0),
+    isUsedBy: (mount) => (mount.TmpfsOptions?.Options ?? []).length > 0,
   },
-  {
-    field: 'Mounts.Type "image"',
-    since: '1.48',
-    used: (spec) => some(spec.Mounts, (mount) => mount.Type === 'image'),
-  },
+  { field: 'Mounts.Type "image"', since: '1.48', isUsedBy: (mount) => mount.Type === 'image' },
 ]
 
 /** @throws {CodedError} TASK_FAILED for the first field that this node's engine does not support */
 export function checkFeatures(spec: ContainerSpec, engineApiVersion: string): void {
-  const lacking = FEATURES.find(({ since, used }) => apiRank(engineApiVersion) < apiRank(since) && used(spec))
+  const mounts = spec.Mounts ?? []
+  const lacking = FEATURES.find(
+    ({ since, isUsedBy }) => apiRank(engineApiVersion) < apiRank(since) && mounts.some(isUsedBy),
+  )
   if (lacking)
     throw taskFailed(
       `${lacking.field} needs a Docker Engine with API ${lacking.since} or later: this node's has ${engineApiVersion}`,
     )
-  const unsupported = (spec.Mounts ?? []).find(({ Type }) => Type === 'npipe' || Type === 'cluster')
+  const unsupported = mounts.find(({ Type }) => Type === 'npipe' || Type === 'cluster')
   if (unsupported) throw taskFailed(`mounts of type "${unsupported.Type}" are not supported on this node`)
   if (spec.Privileges?.CredentialSpec) throw taskFailed('credential specs are only supported on Windows')
-}
-
-function some<T>(list: readonly T[] | null | undefined, test: (item: T) => boolean): boolean {
-  return (list ?? []).some(test)
 }

@@ -49,12 +49,3 @@ export function payloadFunctions(resolved: ResolvedTask, expanded: ContainerSpec
     }),
   ])
 }
-
-/** Calls `run` and returns its result. @throws {CodedError} TASK_FAILED with `what` before the reason, if `run` throws */
-export function inStep<T>(what: string, run: () => T): T {
-  try {
-    return run()
-  } catch (error) {
-    throw taskFailed(`${what}: ${errorMessage(error)}`, error)
-  }
-}

@@ -339,10 +339,6 @@ function isSame(network: LocalNetwork, found: Docker.NetworkInspectInfo): boolea
 }
 
 function asTaskFailure(error: unknown, { name }: LocalNetwork): unknown {
-  return isEngineError(error, 400) ||
-    isEngineError(error, 403) ||
-    isEngineError(error, 404) ||
-    isEngineError(error, 500)
-    ? taskFailed(`network ${name}: ${errorMessage(error)}`, error)
-    : error
+  const isFinal = [400, 403, 404, 500].some((status) => isEngineError(error, status))
+  return isFinal ? taskFailed(`network ${name}: ${errorMessage(error)}`, error) : error
 }

@@ -10,6 +10,7 @@ import type { LogOrigin } from '../../api/logs/kept-logs.ts'
 import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
 import type { Task } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { parseBytes } from '../../lib/go-text/units.ts'
 import type { Log } from '../../lib/log.ts'
@@ -128,7 +129,7 @@ async function readNotes(folder: string): Promise<Map<string, Note>> {
   for (const name of names) {
     const taskId = name.replace(/\.link$/, '')
     if (taskId === name) continue
-    const note = parsed<Note>(await readFile(join(folder, `${taskId}.json`), 'utf8').catch(() => ''))
+    const note = tryJson(await readFile(join(folder, `${taskId}.json`), 'utf8').catch(() => '')) as Note | undefined
     if (note?.format === 1) notes.set(taskId, note)
   }
   for (const name of names)
@@ -147,19 +148,11 @@ function noteOf({ LogPath: path, HostConfig: { LogConfig } }: Docker.ContainerIn
 
 /** Turns a line of a json-file log into a log frame; undefined if the line is cut off. */
 function frameOf(text: string): Buffer | undefined {
-  const line = parsed<JsonLine>(text)
+  const line = tryJson(text) as JsonLine | undefined
   if (typeof line?.time !== 'string') return undefined
   const stamp = line.time.replace(/(?:\.(\d+))?Z$/, (_, fraction: string = '') => `.${fraction.padEnd(9, '0')}Z`)
   const stream = line.stream === 'stderr' ? STREAM.stderr : STREAM.stdout
   return encodeFrame(stream, Buffer.from(`${stamp} ${encodeDetails(line.attrs ?? {})} ${line.log}`))
-}
-
-function parsed<T>(json: string): T | undefined {
-  try {
-    return JSON.parse(json) as T
-  } catch {
-    return undefined
-  }
 }
 
 /** What LogKeeper needs from the engine besides the executor's `logs`. */

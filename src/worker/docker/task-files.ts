@@ -12,7 +12,7 @@ import { errorMessage, unlessMissing } from '../../lib/errors.ts'
 import { type ResolvedTask, taskFailed } from '../executor.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './engine-security.ts'
-import { inStep, payloadFunctions } from './expand-spec.ts'
+import { payloadFunctions } from './expand-spec.ts'
 
 /** The file system types of tmpfs and ramfs, as statfs returns them. */
 const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x01021994, 0x858458f6])
@@ -179,11 +179,12 @@ function payload(
   const driver = from.Templating?.Name ?? ''
   if (driver === '') return content
   if (driver !== 'golang') throw taskFailed(`${what}: unrecognized template type ${driver}`)
-  return inStep(`failed to expand ${what}`, () =>
-    Buffer.from(
-      expandText(content.toString(), templateContext(resolved.task, resolved.node), payloadFunctions(resolved, spec)),
-    ),
-  )
+  try {
+    const context = templateContext(resolved.task, resolved.node)
+    return Buffer.from(expandText(content.toString(), context, payloadFunctions(resolved, spec)))
+  } catch (error) {
+    throw taskFailed(`failed to expand ${what}: ${errorMessage(error)}`, error)
+  }
 }
 
 function targetOf(file: FileTarget, directory: string): string {

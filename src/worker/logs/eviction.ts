@@ -2,8 +2,7 @@
 
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import type { DiskPressure } from '../../api/disk-pressure.ts'
-import type { LogOrigin } from '../../api/logs/kept-logs.ts'
-import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
+import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 

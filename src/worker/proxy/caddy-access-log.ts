@@ -1,6 +1,7 @@
 // Configures and parses Caddy's access log. Caddy writes and rotates the files itself, so it never waits for swarmd or the engine.
 
 import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
@@ -62,13 +63,9 @@ const MAX_SECONDS = 1e11
 
 /** Returns undefined for an incomplete line, which a full disk can cause. */
 export function parseLogLine(line: string): LoggedRequest | undefined {
-  try {
-    const logged = JSON.parse(line) as LoggedRequest
-    const isWhole = [logged.ts, logged.duration, logged.status].every(isAmount) && logged.request
-    return isWhole ? logged : undefined
-  } catch {
-    return undefined
-  }
+  const logged = tryJson(line) as LoggedRequest | undefined
+  const isWhole = logged?.request && [logged.ts, logged.duration, logged.status].every(isAmount)
+  return isWhole ? logged : undefined
 }
 
 export function statusOf({ status }: LoggedRequest): number {

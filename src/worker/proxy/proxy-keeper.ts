@@ -8,8 +8,7 @@ import { untilAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import type { ProxyAccess } from '../executor.ts'
-import { stepAborted, taskFailed } from '../executor.ts'
+import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
 import { type Frame, ProxyLoader } from './proxy-loader.ts'
 
 export interface ProxyKeeperOptions {

@@ -55,13 +55,7 @@ export async function serveStream(
     }
     if (!stopped.signal.aborted) send({ kind: 'end' })
   } catch (error) {
-    if (!stopped.signal.aborted) {
-      try {
-        send({ kind: 'error', code: errorCode(error) ?? 'STREAM_FAILED', message: errorMessage(error) })
-      } catch {
-        // The connection is already closed, so the manager knows that the stream has ended.
-      }
-    }
+    if (!stopped.signal.aborted) sendError(connection, error)
   } finally {
     signal.removeEventListener('abort', stop)
     connection.close()
@@ -88,11 +82,7 @@ export async function serveTunnel(
     })
     await serve(tunnel)
   } catch (error) {
-    try {
-      send({ kind: 'error', code: errorCode(error) ?? 'STREAM_FAILED', message: errorMessage(error) })
-    } catch {
-      // The connection is already closed, so the manager knows that the stream has ended.
-    }
+    sendError(connection, error)
     connection.close()
   }
 }
@@ -110,6 +100,16 @@ export async function spliced(one: Duplex, other: Duplex, signal?: AbortSignal):
     await Promise.allSettled([pipeline(one, other), pipeline(other, one)])
   } finally {
     signal?.removeEventListener('abort', drop)
+  }
+}
+
+function sendError(connection: Connection, error: unknown): void {
+  try {
+    connection.send(
+      encodeFrame({ kind: 'error', code: errorCode(error) ?? 'STREAM_FAILED', message: errorMessage(error) }),
+    )
+  } catch {
+    // The connection is already closed, so the manager knows that the stream has ended.
   }
 }
 

@@ -107,14 +107,7 @@ const PRE_STOP_RETRIES = 3
 /** Key in `#waiting` for callers that wait until this node has no task left. */
 const ANY = ''
 
-const NO_STATUS: TaskStatus = {
-  state: 'new',
-  timestamp: '',
-  message: '',
-  error: '',
-  container: undefined,
-  ports: [],
-}
+const NO_STATUS: TaskStatus = { state: 'new', timestamp: '', message: '', error: '', container: undefined, ports: [] }
 
 export class TaskManager implements ContainerWatcher {
   readonly #options: TaskManagerOptions
@@ -243,7 +236,7 @@ export class TaskManager implements ContainerWatcher {
   reportNextImage(taskId: string, nextImage: NextImageReport): void {
     const entry = this.#entries.get(taskId)
     if (!entry?.task || entry.status.state !== 'running' || isDeepStrictEqual(entry.status.nextImage, nextImage)) return
-    entry.status = { ...entry.status, nextImage, timestamp: formatTime(parseTime(entry.status.timestamp) + 1) }
+    entry.status = later({ ...entry.status, nextImage })
     this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
   }
 
