@@ -3,6 +3,7 @@
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { resolve } from 'node:path'
+import { tryJson } from '../lib/encoding/try-json.ts'
 
 const DEFAULT_CONFIG = '/etc/docker/daemon.json'
 const DEFAULT_DATA_ROOT = '/var/lib/docker'
@@ -35,7 +36,7 @@ export interface EngineSettings {
 
 /** @param config content of the engine's daemon.json */
 export function engineSettings(argv: readonly string[], config: string): EngineSettings {
-  const file = parsed(config)
+  const file: Readonly<Record<string, unknown>> = { ...(tryJson(config.replace(/^\uFEFF/, '')) as object | undefined) }
   const { dns, 'data-root': root } = file
   const isOn = (name: string): boolean => file[name] !== false && !FALSE.test(flagValues(argv, name).at(-1) ?? '')
   const servers = [...flagValues(argv, 'dns').flatMap((list) => list.split(',')), ...(Array.isArray(dns) ? dns : [])]
@@ -70,14 +71,6 @@ function flagValues(argv: readonly string[], name: string): readonly string[] {
     if (word === `--${name}`) return argv[at + 1] ?? []
     return word.startsWith(`--${name}=`) ? word.slice(name.length + 3) : []
   })
-}
-
-function parsed(config: string): Readonly<Record<string, unknown>> {
-  try {
-    return { ...JSON.parse(config.replace(/^\uFEFF/, '')) }
-  } catch {
-    return {}
-  }
 }
 
 function text(path: string): Promise<string> {

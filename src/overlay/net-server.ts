@@ -27,7 +27,7 @@ import { CONTROL_SOCKET, PLUGIN_SOCKET } from './process/holder-protocol.ts'
 import { driverName } from './process/instance.ts'
 import { type NetOptions, optionArguments } from './process/net-options.ts'
 import { serveFrom } from './process/raw-socket.ts'
-import { DNS_ADDRESS, dataPlaneConfig } from './records/data-plane-config.ts'
+import { DNS_ADDRESS, dataPlaneConfig, namespacePath } from './records/data-plane-config.ts'
 import { hostIpv6 } from './report/host-facts.ts'
 import { WitnessPost } from './witness/witness-post.ts'
 
@@ -94,14 +94,14 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   const driver = driverMethods(host, containers)
   const ending = new AbortController()
   const lateIpv6 = runLateIpv6({ host, containers, commands, clock, log }, ending.signal)
-  const witness = new WitnessPost({ stateDirectory: options.stateDirectory, clock, log })
+  const witness = new WitnessPost({ stateDirectory, clock, log })
   const control = controlMethods({
     dataPlane,
     containers,
     containerSetup,
     witness,
     program,
-    namespace: `/run/netns/${dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT }).namespace}`,
+    namespace: namespacePath(dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT })),
     holder,
     version: () => ({ version: VERSION, build, pid: process.pid, holderPid: holder.pid, instance, facts: facts() }),
   })

@@ -11,6 +11,7 @@ import {
   MAX_REPORTED,
   type PublishedPort,
 } from '../api/data-plane.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, halvesOf } from '../api/node-ranges.ts'
 import { Mutex } from '../lib/async/mutex.ts'
 import { poll } from '../lib/async/poll.ts'
@@ -81,7 +82,6 @@ const DRAIN_POLL_MS = 250
 const UNSERVED_MAX_MS = 10_000
 /** Maximum number of container names in a problem's message. */
 const NAMED_MAX = 20
-const DEFAULT_PORT = 4789
 /** Distance between the VXLAN ports of nodes that share a host's network namespace. */
 const PORTS_PER_INSTANCE = 10
 const NOTHING_COUNTED = { masquerades: 0, isolatedPackets: 0, spoofedPackets: 0, guardedPackets: 0 }
@@ -182,7 +182,7 @@ export class NodeDataPlane {
     const { instance } = this.#options
     const { self } = this.state
     const egress = [...this.engine.networks.values()].findLast(({ networkId }) => networkId === EGRESS_NETWORK_ID)
-    const dataPathPort = (self?.dataPathPort || DEFAULT_PORT) + PORTS_PER_INSTANCE * instance
+    const dataPathPort = (self?.dataPathPort || DEFAULT_DATA_PATH_PORT) + PORTS_PER_INSTANCE * instance
     return dataPlaneConfig({ instance, dataPathPort, ranges: self?.ranges, egressSubnet: egress?.subnets[0] })
   }
 

@@ -1,6 +1,7 @@
 // Client of swarmd-net's control socket.
 
 import { request } from 'node:http'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { type HttpAnswer, readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
 import type { Clock } from '../../lib/time/clock.ts'
@@ -33,20 +34,8 @@ export async function callControl<Name extends keyof ControlCalls>(
 }
 
 /** @throws {CodedError} DATA_PLANE_DOWN (retryable) if swarmd-net does not answer within ANSWER_TIMEOUT_MS */
-export async function askVersion(socketPath: string, clock: Clock, signal?: AbortSignal): Promise<VersionAnswer> {
-  const late = new AbortController()
-  const abort = (): void => late.abort()
-  const timer = clock.setTimer(ANSWER_TIMEOUT_MS, abort)
-  // `AbortSignal.any` would leak memory here (see `sleep`), because this function runs before each change of the desired state and `signal`
-  // lives as long as swarmd.
-  if (signal?.aborted) abort()
-  signal?.addEventListener('abort', abort)
-  try {
-    return await callControl(socketPath, 'Version', {}, late.signal)
-  } finally {
-    timer.cancel()
-    signal?.removeEventListener('abort', abort)
-  }
+export function askVersion(socketPath: string, clock: Clock, signal?: AbortSignal): Promise<VersionAnswer> {
+  return withinTime(clock, ANSWER_TIMEOUT_MS, signal, (limited) => callControl(socketPath, 'Version', {}, limited))
 }
 
 async function post(

@@ -15,10 +15,8 @@ export function writeEndedTasks(stateDirectory: string, taskIds: readonly string
 /** Returns no ids if the file is missing or unreadable. Tasks that had exited on their own then run once more. */
 export async function readEndedTasks(stateDirectory: string): Promise<readonly string[]> {
   try {
-    const { format, taskIds } = JSON.parse(await readFile(join(stateDirectory, FILE), 'utf8')) as Record<
-      string,
-      unknown
-    >
+    const text = await readFile(join(stateDirectory, FILE), 'utf8')
+    const { format, taskIds } = JSON.parse(text) as Record<string, unknown>
     return format === FORMAT && Array.isArray(taskIds) ? taskIds : []
   } catch {
     return []

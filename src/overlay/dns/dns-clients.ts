@@ -2,6 +2,7 @@
 // query's source address identifies the container. Containers cannot fake this address: the data plane's
 // rules drop such packets.
 
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type EngineContainer, type EngineNames, parseLink } from '../driver/engine-names.ts'
@@ -74,13 +75,7 @@ export class DnsClients {
 
   #build(names: EngineNames): Map<string, DnsClient> {
     const state = this.#options.state()
-    const containers = new Map<string, LocalAttachment[]>()
-    for (const local of this.#options.locals()) {
-      const container = local.sandbox || local.endpointId
-      const others = containers.get(container)
-      if (others) others.push(local)
-      else containers.set(container, [local])
-    }
+    const containers = groupBy(this.#options.locals(), (local) => local.sandbox || local.endpointId)
     const stacks = stacksOfTasks(state)
     const alike = new Map<string, DnsClient>()
     const byAddress = new Map<string, DnsClient>()

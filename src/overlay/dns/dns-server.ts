@@ -12,7 +12,7 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { answerOf } from './answer.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer } from './dns-clients.ts'
-import { Forwarder, type ForwarderStats, type OnOutcome } from './forwarder.ts'
+import { Forwarder, type OnOutcome } from './forwarder.ts'
 import { type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
   encodeFault,
@@ -51,12 +51,11 @@ export interface DnsServerOptions {
   readonly forwardPort?: number
 }
 
-export interface DnsStats extends ForwarderStats {
-  readonly questions: number
-  /** Queries from addresses that no container on this node has. */
+export interface DnsStats {
+  /** Number of queries from addresses that no container on this node has. */
   readonly strangers: number
-  readonly malformed: number
-  readonly truncated: number
+  /** How often a name server has not answered a forwarded query in time. */
+  readonly silent: number
 }
 
 /**
@@ -82,7 +81,7 @@ export class DnsServer {
   readonly #connections = new Set<net.Socket>()
   readonly #connectionShares = new Shares(CONNECTIONS_EACH_MAX)
   readonly #forwardShares = new Shares(FORWARDED_EACH_MAX)
-  readonly #counts = { questions: 0, strangers: 0, malformed: 0, truncated: 0 }
+  #strangers = 0
   /** Version of the name table from which the cached answers were made. */
   #keptVersion = 0
   #turn = 0
@@ -106,22 +105,20 @@ export class DnsServer {
       onOutcome: options.onOutcome,
     })
     this.#table.update(state(), undefined)
+    const onError = (error: Error): void =>
+      options.log.warn({ error: errorMessage(error) }, 'a socket of the name server failed')
     for (const socket of options.udp) {
       socket.on('message', (message, from) => this.#onPacket(socket, message, from))
-      socket.on('error', (error) =>
-        options.log.warn({ error: errorMessage(error) }, 'a socket of the name server failed'),
-      )
+      socket.on('error', onError)
     }
     for (const server of options.tcp) {
       server.on('connection', (socket) => this.#onConnection(socket))
-      server.on('error', (error) =>
-        options.log.warn({ error: errorMessage(error) }, 'a socket of the name server failed'),
-      )
+      server.on('error', onError)
     }
   }
 
   get stats(): DnsStats {
-    return { ...this.#counts, ...this.#forwarder.stats }
+    return { strangers: this.#strangers, silent: this.#forwarder.timeouts }
   }
 
   /**
@@ -182,19 +179,15 @@ export class DnsServer {
     message: Buffer,
     limitOf: (query: Query) => number,
   ): Buffer | undefined | Promise<Buffer | undefined> {
-    this.#counts.questions++
     const parsed = parseMessage(message)
-    if (parsed.kind === 'fault') {
-      this.#counts.malformed++
-      return encodeFault(message, parsed.rcode, parsed.questionEnd)
-    }
+    if (parsed.kind === 'fault') return encodeFault(message, parsed.rcode, parsed.questionEnd)
     if (parsed.kind === 'response') this.#inside.deliver(address, message)
     if (parsed.kind !== 'query') return undefined // answering a response could start an endless exchange of messages
     const { query } = parsed
     const limitBytes = limitOf(query)
     const client = this.#clients.find(address)
     if (!client) {
-      this.#counts.strangers++
+      this.#strangers++
       return encodeReply(message, query, bare(RCODE.REFUSED, false), limitBytes)
     }
     if (query.edns && query.edns.version > 0) {
@@ -232,7 +225,7 @@ export class DnsServer {
     if (!own) return this.#forward(address, client, asked, limitBytes)
     const first = own.records.length > 1 ? own.turn++ % own.records.length : 0
     const reply = { rcode: own.rcode, records: own.records, first, authoritative: true, recursion: true }
-    return this.#counted(encodeReply(message, query, reply, limitBytes))
+    return encodeReply(message, query, reply, limitBytes)
   }
 
   #ownAnswer(client: DnsClient, query: Query): KeptAnswer | undefined {
@@ -262,7 +255,7 @@ export class DnsServer {
     if (META_TYPES.has(query.type)) return encodeReply(message, query, bare(RCODE.REFUSED, false), limitBytes)
     const finish = (cached: Cached | undefined) =>
       cached
-        ? this.#counted(encodeForwarded(cached.response, asked, { ageSeconds: cached.ageSeconds, limitBytes }))
+        ? encodeForwarded(cached.response, asked, { ageSeconds: cached.ageSeconds, limitBytes })
         : encodeReply(message, query, bare(RCODE.SERVFAIL, true), limitBytes)
     const known = this.#forwarder.known(query, servers)
     if (known || !this.#forwardShares.take(address)) return finish(known)
@@ -282,11 +275,6 @@ export class DnsServer {
     })
     if (!forwards || nameServers.length > 0) return own
     return this.#options.hostNameServers().map((address) => ({ address, inside: false }))
-  }
-
-  #counted(reply: Buffer): Buffer {
-    if ((reply[2]! & 2) !== 0) this.#counts.truncated++
-    return reply
   }
 }
 

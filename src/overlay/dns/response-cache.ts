@@ -28,10 +28,6 @@ export class ResponseCache {
     this.#bytesMax = options.bytesMax
   }
 
-  get size(): number {
-    return this.#entries.size
-  }
-
   get(key: string, nowMs: number): Cached | undefined {
     const entry = this.#entries.get(key)
     if (!entry) return undefined

@@ -3,6 +3,7 @@
 
 import { statfsSync } from 'node:fs'
 import { completeRanges } from '../../api/node-ranges.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
@@ -217,20 +218,16 @@ export class ContainerSetup {
     return true
   }
 
-  async #findHosts({ engineNetworkId, addresses: [address = ''] }: LocalAttachment): Promise<Hosts | undefined> {
+  #findHosts({ engineNetworkId, addresses: [address = ''] }: LocalAttachment): Promise<Hosts | undefined> {
     const { containers, state, clock } = this.#options
-    const late = new AbortController()
-    const timer = clock.setTimer(ENGINE_ANSWER_MS, () => late.abort())
-    try {
+    return withinTime(clock, ENGINE_ANSWER_MS, undefined, async (limited) => {
       const [id, subnets] = await Promise.all([
-        containers.containerWith(engineNetworkId, address, late.signal),
-        containers.subnetsOf([EGRESS_NETWORK_ID, PORTS_NETWORK_ID], late.signal),
+        containers.containerWith(engineNetworkId, address, limited),
+        containers.subnetsOf([EGRESS_NETWORK_ID, PORTS_NETWORK_ID], limited),
       ])
       const path = id && containers.hostsPath(id)
       return path ? { path, subnets: [...subnets, gatewaySubnetV6(completeRanges(state().self?.ranges))] } : undefined
-    } finally {
-      timer.cancel()
-    }
+    })
   }
 }
 

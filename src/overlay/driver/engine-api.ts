@@ -9,6 +9,32 @@ import { responseTo } from '../../lib/net/http-exchange.ts'
 
 export type EngineLocation = { readonly socketPath: string } | { readonly host: string; readonly port: number }
 
+/** The fields that are read from GET /networks. */
+export interface ListedNetwork {
+  readonly Id: string
+  readonly Name: string
+  readonly Driver: string
+  readonly Internal: boolean
+  readonly Labels: Readonly<Record<string, string>> | null
+  readonly Options: Readonly<Record<string, string>> | null
+  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string }[] | null }
+}
+
+/** The fields that are read from a container's settings for one network. */
+export interface EndpointSettings {
+  readonly NetworkID: string
+  readonly EndpointID: string
+  readonly MacAddress: string
+  readonly IPAddress: string
+  readonly GlobalIPv6Address: string
+  readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null
+  readonly DriverOpts?: Readonly<Record<string, string>> | null
+  readonly Aliases?: readonly string[] | null
+  /** Only engines with API version 1.44 or later send this field. */
+  readonly DNSNames?: readonly string[] | null
+  readonly Links?: readonly string[] | null
+}
+
 type Filters = Readonly<Record<string, readonly string[]>>
 
 export function filtered(path: string, filters: Filters): string {

@@ -5,36 +5,21 @@ import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { engineNameServers } from '../engine-settings.ts'
 import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID, usersServers } from '../records/driver-options.ts'
-import { askEngine, type EngineLocation, engineEvents, filtered } from './engine-api.ts'
+import {
+  askEngine,
+  type EndpointSettings,
+  type EngineLocation,
+  engineEvents,
+  filtered,
+  type ListedNetwork,
+} from './engine-api.ts'
 import { type EngineAttachment, type EngineContainer, EngineNames } from './engine-names.ts'
-
-/** The fields that are read from GET /networks. */
-interface ListedNetwork {
-  readonly Id: string
-  readonly Name: string
-  readonly Driver: string
-  readonly Internal: boolean
-  readonly Labels: Readonly<Record<string, string>> | null
-  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string }[] | null }
-}
-
-interface Settings {
-  readonly NetworkID: string
-  readonly EndpointID: string
-  readonly IPAddress: string
-  readonly GlobalIPv6Address: string
-  readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null
-  readonly Aliases?: readonly string[] | null
-  /** Only engines with API version 1.44 or later send this field. */
-  readonly DNSNames?: readonly string[] | null
-  readonly Links?: readonly string[] | null
-}
 
 /** The fields that are read from GET /containers/json. */
 interface ListedContainer {
   readonly Id: string
   readonly Labels: Readonly<Record<string, string>> | null
-  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, Settings>> | null } | null
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, EndpointSettings>> | null } | null
 }
 
 interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettings'> {
@@ -280,7 +265,11 @@ function kindOf({ Name, Driver, Labels }: ListedNetwork): EngineAttachment['kind
   return Name === 'bridge' ? 'bridge' : 'own'
 }
 
-function attachmentOf(container: InspectedContainer, settings: Settings, network: ListedNetwork): EngineAttachment {
+function attachmentOf(
+  container: InspectedContainer,
+  settings: EndpointSettings,
+  network: ListedNetwork,
+): EngineAttachment {
   return {
     endpointId: settings.EndpointID,
     networkId: network.Id,

@@ -7,32 +7,15 @@ import type { Log } from '../../lib/log.ts'
 import { bridgePort } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID } from '../records/desired-state.ts'
 import { NETWORK_ID_KEY, optionsOfLocal } from '../records/driver-options.ts'
-import { askEngine, type EngineLocation } from './engine-api.ts'
+import { askEngine, type EndpointSettings, type EngineLocation, type ListedNetwork } from './engine-api.ts'
 import type { EngineNetwork, EngineState } from './engine-state.ts'
-
-/** The fields that are read from GET /networks. */
-interface ListedNetwork {
-  readonly Id: string
-  readonly Driver: string
-  readonly Options: Readonly<Record<string, string>> | null
-  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string }[] | null }
-}
-
-interface Settings {
-  readonly NetworkID: string
-  readonly EndpointID: string
-  readonly MacAddress: string
-  readonly IPAddress: string
-  readonly GlobalIPv6Address: string
-  readonly DriverOpts?: Readonly<Record<string, string>> | null
-}
 
 /** `SandboxKey` and `DriverOpts` are only in the answer to an inspect request, not in the list of containers. */
 interface Container {
   readonly Id: string
   readonly NetworkSettings: {
     readonly SandboxKey?: string
-    readonly Networks: Readonly<Record<string, Settings>> | null
+    readonly Networks: Readonly<Record<string, EndpointSettings>> | null
   } | null
 }
 
@@ -76,7 +59,7 @@ export class EngineRecall {
   async endpoints(links: readonly string[], ipv6Prefix: string): Promise<void> {
     const { engine } = this.#options
     if (this.#unknown(links).length === 0) return
-    const sought = (container: Container | undefined): readonly Settings[] =>
+    const sought = (container: Container | undefined): readonly EndpointSettings[] =>
       Object.values(container?.NetworkSettings?.Networks ?? {}).filter(
         ({ EndpointID }) => links.includes(bridgePort(EndpointID)) && !engine.endpoints.get(EndpointID)?.joined,
       )
@@ -108,7 +91,7 @@ export class EngineRecall {
     }
   }
 
-  #addEndpoint(settings: Settings, sandbox: string, ipv6Prefix: string): void {
+  #addEndpoint(settings: EndpointSettings, sandbox: string, ipv6Prefix: string): void {
     const { engine } = this.#options
     const { NetworkID, EndpointID: endpointId, MacAddress: mac, IPAddress, GlobalIPv6Address, DriverOpts } = settings
     const network = engine.networks.get(NetworkID)

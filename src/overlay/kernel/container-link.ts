@@ -8,20 +8,14 @@ import type { Log } from '../../lib/log.ts'
 import { attachmentMac, containerPort } from '../records/data-plane-config.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
 import { type Commands, succeed } from './commands.ts'
+import { type ListedLink } from './host-survey.ts'
+import { type CommandResult } from './launcher.ts'
 
 export interface Placement {
   /** In CIDR notation. */
   readonly addresses: readonly string[]
   /** Next hops of the default routes; empty on networks without a default route. */
   readonly gateways: readonly string[]
-}
-
-interface RawLink {
-  readonly ifname: string
-  readonly address?: string
-  readonly mtu: number
-  readonly flags: readonly string[]
-  readonly addr_info: readonly { readonly local: string; readonly prefixlen: number }[]
 }
 
 /** Never throws: after an error the container keeps its old MTU, and packets that are too large are fragmented or lost. */
@@ -32,9 +26,9 @@ export async function setContainerMtu(
   log: Log,
 ): Promise<void> {
   const { endpointId, sandbox = '' } = local
-  if (!(await exists(sandbox))) return
+  if (!(await hasSandbox(local))) return
   try {
-    const link = (await linksOf(commands, sandbox)).find(({ address }) => address === macOf(local))
+    const link = (await linksOf(commands, sandbox)).find(({ address }) => address === attachmentMac(local))
     if (!link || link.mtu === mtu) return
     await inside(commands, sandbox, [`link set ${link.ifname} mtu ${mtu}`])
     log.info({ endpointId, before: link.mtu, after: mtu }, "changed the MTU of a container's link to its network's")
@@ -53,11 +47,10 @@ export async function renameContainerLink(
   const { endpointId, sandbox = '' } = local
   try {
     const links = await linksOf(commands, sandbox)
-    const old = links.find(({ address }) => address === macOf(local))?.ifname
+    const old = links.find(({ address }) => address === attachmentMac(local))?.ifname
     if (old === undefined) return
     if (links.some(({ ifname }) => ifname === name)) throw new CodedError('NAME_IN_USE', 'another link has the name')
-    const keep = ['sysctl', '-qew', `net.ipv6.conf.${old}.keep_addr_on_down=1`]
-    await commands.host('nsenter', [`--net=${sandbox}`, ...keep])
+    await runIn(commands, sandbox, ['sysctl', '-qew', `net.ipv6.conf.${old}.keep_addr_on_down=1`])
     await inside(commands, sandbox, [
       `link set dev ${old} down`,
       `link set dev ${old} name ${name} up`,
@@ -80,23 +73,14 @@ export async function renumberContainerLink(
   log: Log,
 ): Promise<boolean> {
   const { endpointId, sandbox = '' } = local
-  if (!(await exists(sandbox))) return false
+  if (!(await hasSandbox(local))) return false
   try {
-    const link = (await linksOf(commands, sandbox)).find(({ address }) => address === macOf(local))
+    const link = (await linksOf(commands, sandbox)).find(({ address }) => address === attachmentMac(local))
     if (!link?.flags.includes('UP')) return false
     const old = link.addr_info.find((one) => one.local === move.former)
     if (!old) return true
     const { ifname } = link
-    const routes = await commands.host('nsenter', [
-      `--net=${sandbox}`,
-      'ip',
-      '-6',
-      'route',
-      'show',
-      'default',
-      'dev',
-      ifname,
-    ])
+    const routes = await runIn(commands, sandbox, ['ip', '-6', 'route', 'show', 'default', 'dev', ifname])
     await inside(commands, sandbox, [
       `addr replace ${move.address}/${old.prefixlen} dev ${ifname} nodad`,
       ...(routes.stdout === '' ? [] : [`route replace ::/0 via ${move.gateway} dev ${ifname}`]),
@@ -123,19 +107,12 @@ export async function addContainerIpv6(
   gateway: string,
 ): Promise<boolean> {
   const { sandbox = '' } = local
-  if (!(await exists(sandbox))) return false
-  const link = (await linksOf(commands, sandbox)).find((one) => one.address === macOf(local))
+  if (!(await hasSandbox(local))) return false
+  const link = (await linksOf(commands, sandbox)).find((one) => one.address === attachmentMac(local))
   if (!link?.flags.includes('UP')) return false
   const { ifname } = link
   await enableIpv6(commands, sandbox, ifname)
-  const { stdout: routes } = await commands.host('nsenter', [
-    `--net=${sandbox}`,
-    'ip',
-    '-6',
-    'route',
-    'show',
-    'default',
-  ])
+  const { stdout: routes } = await runIn(commands, sandbox, ['ip', '-6', 'route', 'show', 'default'])
   const from = routes === '' ? '' : ` from ${address.split('/')[0]}`
   await inside(commands, sandbox, [
     `addr replace ${address} dev ${ifname} nodad`,
@@ -144,8 +121,14 @@ export async function addContainerIpv6(
   return true
 }
 
-export function hasSandbox({ sandbox = '' }: LocalAttachment): Promise<boolean> {
-  return exists(sandbox)
+/** Whether the container's network namespace exists. */
+export async function hasSandbox({ sandbox = '' }: LocalAttachment): Promise<boolean> {
+  try {
+    await access(sandbox)
+    return true
+  } catch {
+    return false
+  }
 }
 
 /**
@@ -159,7 +142,7 @@ export async function moveIntoContainer(
 ): Promise<void> {
   const { endpointId, sandbox = '' } = local
   const links = await linksOf(commands, sandbox)
-  const stale = links.filter(({ address }) => address === macOf(local)).map(({ ifname }) => ifname)
+  const stale = links.filter(({ address }) => address === attachmentMac(local)).map(({ ifname }) => ifname)
   const taken = new Set(links.map(({ ifname }) => ifname).filter((name) => !stale.includes(name)))
   let number = 0
   while (taken.has(`eth${number}`)) number++
@@ -169,7 +152,7 @@ export async function moveIntoContainer(
   succeed(moved, "cannot move a container's link")
   await inside(commands, sandbox, [
     ...stale.map((link) => `link del ${link}`),
-    `link set ${device} name ${name} address ${macOf(local)}`,
+    `link set ${device} name ${name} address ${attachmentMac(local)}`,
   ])
   if (placement.addresses.some((address) => address.includes(':'))) await enableIpv6(commands, sandbox, name)
   await inside(commands, sandbox, [
@@ -184,31 +167,19 @@ export async function moveIntoContainer(
 /** IPv6 is disabled on new links in a container. Like the engine, we enable it only on links with an IPv6 address. */
 async function enableIpv6(commands: Commands, sandbox: string, name: string): Promise<void> {
   const setting = `net/ipv6/conf/${name}/disable_ipv6=0`
-  succeed(
-    await commands.host('nsenter', [`--net=${sandbox}`, 'sysctl', '-qw', setting]),
-    "cannot enable IPv6 on a container's link",
-  )
+  succeed(await runIn(commands, sandbox, ['sysctl', '-qw', setting]), "cannot enable IPv6 on a container's link")
 }
 
-async function linksOf(commands: Commands, sandbox: string): Promise<readonly RawLink[]> {
-  const listing = await commands.host('nsenter', [`--net=${sandbox}`, 'ip', '-j', 'addr', 'show'])
-  return JSON.parse(succeed(listing, "cannot read a container's links")) as readonly RawLink[]
+async function linksOf(commands: Commands, sandbox: string): Promise<readonly ListedLink[]> {
+  const listing = await runIn(commands, sandbox, ['ip', '-j', 'addr', 'show'])
+  return JSON.parse(succeed(listing, "cannot read a container's links")) as readonly ListedLink[]
 }
 
 async function inside(commands: Commands, sandbox: string, lines: readonly string[]): Promise<void> {
-  const batch = await commands.host('nsenter', [`--net=${sandbox}`, 'ip', '-batch', '-'], `${lines.join('\n')}\n`)
+  const batch = await runIn(commands, sandbox, ['ip', '-batch', '-'], `${lines.join('\n')}\n`)
   succeed(batch, "cannot change a container's link")
 }
 
-function macOf(local: LocalAttachment): string {
-  return (local.mac || attachmentMac(local)).toLowerCase()
-}
-
-function exists(path: string): Promise<boolean> {
-  return path === ''
-    ? Promise.resolve(false)
-    : access(path).then(
-        () => true,
-        () => false,
-      )
+function runIn(commands: Commands, sandbox: string, argv: readonly string[], input?: string): Promise<CommandResult> {
+  return commands.host('nsenter', [`--net=${sandbox}`, ...argv], input)
 }

@@ -1,7 +1,7 @@
 // Reads a container's connections and unanswered requests from its own sockets. Conntrack does not know them,
 // since traffic within an overlay is bridged and not tracked.
 
-import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
+import { shortAddress } from '../../lib/ip/cidr.ts'
 import type { Commands } from './commands.ts'
 
 export interface InboundSockets {
@@ -39,7 +39,7 @@ export function inboundOf(listing: string, addresses: readonly string[]): Inboun
     return state === '' ? [] : [{ line, state, queued: Number(queued), address: plain(host), port: Number(port) }]
   })
   const listened = new Set(sockets.flatMap(({ state, port }) => (state === 'LISTEN' ? [port] : [])))
-  const wanted = new Set(addresses.map(normal))
+  const wanted = new Set(addresses.map(shortAddress))
   const inbound = sockets.filter(
     ({ state, address, port }) =>
       OPEN_STATES.has(state) && wanted.has(address) && (listened.has(port) || port < CHOSEN_PORTS_FROM),
@@ -78,11 +78,6 @@ function sinceMs(line: string, what: 'lastrcv' | 'lastsnd'): number {
 
 function segmentsOf(line: string): number {
   return [...line.matchAll(/\bsegs_(?:in|out):(\d+)/g)].reduce((sum, [, count]) => sum + Number(count), 0)
-}
-
-function normal(text: string): string {
-  const address = parseAddress(text)
-  return address ? formatAddress(address) : text
 }
 
 /** Returns only the IP address: `[::ffff:10.0.1.5]` and `10.0.1.5%eth0` become `10.0.1.5`. */

@@ -8,7 +8,7 @@ import {
   type OverlayService,
   type Peer,
 } from '../../api/data-plane.ts'
-import { containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
+import { containsAddress, parseAddress, parseCidr, shortAddress } from '../../lib/ip/cidr.ts'
 import {
   attachmentMac,
   BRIDGE_LINK_LOCAL,
@@ -134,7 +134,7 @@ function gatewayLinks(around: Surroundings): readonly KernelEntry[] {
  * unspecified address, which lets the kernel take the source address from the route.
  */
 function tunnelSource({ address }: Self, { hasAddress }: Surroundings): string {
-  if (hasAddress) return normal(address)
+  if (hasAddress) return shortAddress(address)
   return address.includes(':') ? '::' : '0.0.0.0'
 }
 
@@ -215,7 +215,9 @@ export function deriveNetwork(network: OverlayNetwork, around: Surroundings): re
     ...fitting(mtu, [linkLocal(bridge)]),
     deviceEntry(tunnel, mtu, bridge, { hairpin: false, isolated: false }),
     ...network.subnets.flatMap(({ subnet, gateway }): readonly KernelEntry[] =>
-      gateway === '' ? [] : [{ kind: 'address', device: bridge, address: `${normal(gateway)}/${prefixOf(subnet)}` }],
+      gateway === ''
+        ? []
+        : [{ kind: 'address', device: bridge, address: `${shortAddress(gateway)}/${prefixOf(subnet)}` }],
     ),
   ]
 }
@@ -234,7 +236,9 @@ export function deriveEndpoint(endpoint: OverlayEndpoint, around: Surroundings):
   return [
     ...(peer ? [tunnelEntry(device, mac, peer, network.encrypted, around)] : []),
     { kind: 'bridge-fdb', bridge: bridgeName(network), mac, device },
-    ...endpoint.addresses.map((address): KernelEntry => ({ kind: 'neighbour', device, address: normal(address), mac })),
+    ...endpoint.addresses.map(
+      (address): KernelEntry => ({ kind: 'neighbour', device, address: shortAddress(address), mac }),
+    ),
   ]
 }
 
@@ -265,7 +269,7 @@ export function deriveService(service: OverlayService, around: Surroundings): re
   return service.virtualIps.map((address) => ({
     kind: 'neighbour',
     device: tunnelName(network),
-    address: normal(address),
+    address: shortAddress(address),
     mac,
   }))
 }
@@ -281,7 +285,7 @@ export function deriveLocal(local: LocalAttachment, around: Surroundings): reado
     { kind: 'link', device, make },
     // hairpin: a container may connect to a virtual address that leads back to the container itself
     deviceEntry(device, localMtu(local, around), bridge, { hairpin: !onGateway, isolated: onGateway }),
-    { kind: 'bridge-fdb', bridge, mac: local.mac === '' ? attachmentMac(local) : local.mac.toLowerCase(), device },
+    { kind: 'bridge-fdb', bridge, mac: attachmentMac(local), device },
   ]
 }
 
@@ -293,7 +297,7 @@ export function placementOf(local: LocalAttachment, around: Surroundings): Place
     const addresses = local.addresses.flatMap((text) => {
       const address = parseAddress(text)
       const subnet = address && subnets.find((one) => containsAddress(one, address))
-      return subnet ? [`${normal(text)}/${subnet.prefix}`] : []
+      return subnet ? [`${shortAddress(text)}/${subnet.prefix}`] : []
     })
     return { addresses, gateways: [] }
   }
@@ -367,7 +371,7 @@ function tunnelEntry(
   // packets go to another address, which the host's rules translate.
   const beside = peer.address === self?.address
   const address = beside ? besideAddress(config, target.address) : target.address
-  return { kind: 'tunnel-fdb', device, mac, target: normal(address), port }
+  return { kind: 'tunnel-fdb', device, mac, target: shortAddress(address), port }
 }
 
 /**
@@ -381,11 +385,4 @@ function besideAddress({ dataPlaneLinkAddress }: DataPlaneConfig, address: strin
 
 function prefixOf(subnet: string): number {
   return parseCidr(subnet)?.prefix ?? 0
-}
-
-/** Returns the address in the kernel's notation. */
-function normal(address: string): string {
-  if (!address.includes(':')) return address
-  const parsed = parseAddress(address)
-  return parsed ? formatAddress(parsed) : address
 }

@@ -4,6 +4,7 @@
 
 import type { DataPlaneKey, OverlayNetwork, Peer } from '../../api/data-plane.ts'
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
+import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
 import {
@@ -46,7 +47,7 @@ export class DesiredKernel {
   readonly #waiting = new Map<string, readonly Claim[]>()
   readonly #keysOf = new Map<string, readonly string[]>()
   /** End points by their network (`network/ID`) and by their node (`node/NUMBER`). */
-  readonly #endpointsOf = new Map<string, Set<string>>()
+  readonly #endpointsOf = new SetMap()
   /** Node numbers by node id. */
   readonly #numbers = new Map<string, number>()
   /** Keys in `#endpointsOf` under which each end point is listed. */
@@ -98,7 +99,7 @@ export class DesiredKernel {
     const wide =
       changed === undefined ||
       keys.some(({ kind }) => kind === 'peer' || kind === 'overlay-network') ||
-      this.#selfChanged()
+      !sameSelf(before.self, this.#state.self)
     this.#around = wide ? this.#look() : { ...before, encryptedGateway: this.#encryptedEndpoints.size > 0 }
     const all = changed === undefined || this.#changedForAll(before)
     const concerned = all ? this.#everything() : this.#withDependents(keys)
@@ -145,10 +146,6 @@ export class DesiredKernel {
     this.#put(`local/${local.endpointId}`, deriveLocal(local, this.#around))
   }
 
-  #selfChanged(): boolean {
-    return !sameSelf(this.#around.self, this.#state.self)
-  }
-
   #changedForAll(before: Surroundings): boolean {
     const after = this.#around
     return (
@@ -180,10 +177,7 @@ export class DesiredKernel {
   #everything(): readonly DataPlaneKey[] {
     const { peers, networks, endpoints, services } = this.#state
     // `#keysOf` misses removed records that had no kernel entry, so the keys of `#numbers` and `#groupsOf` are added below.
-    const known = [...this.#keysOf.keys()].flatMap((subject) => {
-      const key = keyOf(subject)
-      return key ? [key] : []
-    })
+    const known = [...this.#keysOf.keys()].flatMap((subject) => keyOf(subject) ?? [])
     return [
       ...known,
       ...[...this.#numbers.keys(), ...peers.keys()].map((id) => ({ kind: 'peer', id }) as const),
@@ -210,7 +204,7 @@ export class DesiredKernel {
   }
 
   #endpointsIn(group: string): readonly DataPlaneKey[] {
-    return [...(this.#endpointsOf.get(group) ?? [])].map((id) => ({ kind: 'end-point', id }))
+    return [...this.#endpointsOf.of(group)].map((id) => ({ kind: 'end-point', id }))
   }
 
   /** Remembers a peer's number, so that the node's end points are still found after the peer's record was removed. */
@@ -222,11 +216,7 @@ export class DesiredKernel {
 
   /** Updates the groups in `#endpointsOf` after a change of an end point. */
   #group(id: string): void {
-    for (const group of this.#groupsOf.get(id) ?? []) {
-      const members = this.#endpointsOf.get(group)
-      members?.delete(id)
-      if (members?.size === 0) this.#endpointsOf.delete(group)
-    }
+    for (const group of this.#groupsOf.get(id) ?? []) this.#endpointsOf.delete(group, id)
     const endpoint = this.#state.endpoints.get(id)
     const isEncrypted = endpoint?.encrypted || this.#state.networks.get(endpoint?.networkId ?? '')?.encrypted
     if (isEncrypted) this.#encryptedEndpoints.add(id)
@@ -237,11 +227,7 @@ export class DesiredKernel {
     }
     const groups = [`network/${endpoint.networkId}`, `node/${endpoint.nodeNumber}`]
     this.#groupsOf.set(id, groups)
-    for (const group of groups) {
-      const members = this.#endpointsOf.get(group) ?? new Set()
-      members.add(id)
-      this.#endpointsOf.set(group, members)
-    }
+    for (const group of groups) this.#endpointsOf.add(group, id)
   }
 
   #derive(subject: string): void {

@@ -8,7 +8,7 @@ import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6 } from '../records/da
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, USER_CHAIN } from './forward-chain.ts'
 import { GUARD_CHAIN, guardChanges } from './forward-guard.ts'
-import type { HostSurvey } from './host-survey.ts'
+import { type HostSurvey, type ListedLink } from './host-survey.ts'
 
 /** Runs a command that changes a firewall. Returns a list with the command's text, or an empty list if the command failed. */
 type Change = (tool: string, args: readonly string[]) => Promise<readonly string[]>
@@ -25,15 +25,8 @@ const failedResult = (stderr: string) => ({ status: 1, stdout: '', stderr })
  */
 const FIXED_BITS = 0xffff00ffn
 
-interface RawLink {
-  readonly ifname: string
-  readonly flags: readonly string[]
-  readonly linkinfo?: { readonly info_kind?: string }
-  readonly addr_info: readonly { readonly local: string; readonly prefixlen: number }[]
-}
-
 /** Whether a link belongs to the data plane. This includes a veth without an address, whose creation was interrupted. */
-function isOurs({ linkinfo, addr_info }: RawLink, address: string): boolean {
+function isOurs({ linkinfo, addr_info }: ListedLink, address: string): boolean {
   const addresses = addr_info.map(({ local }) => local).filter((local) => !local.startsWith('fe80:'))
   return linkinfo?.info_kind === 'veth' && (addresses.length === 0 || addresses.some((one) => isAlike(one, address)))
 }
@@ -65,16 +58,8 @@ export class HostLink {
     const { stdout } = await this.#commands.host('ip', ['-4', 'addr', 'show', 'dev', hostLink])
     if (!stdout.includes(` ${hostLinkAddress}/`)) return
     await this.#commands.dataPlane('ip', ['addr', 'replace', `${entryAddress}/32`, 'dev', dataPlaneLink])
-    await this.#commands.host('ip', [
-      'route',
-      'replace',
-      `${entryAddress}/32`,
-      'via',
-      dataPlaneLinkAddress,
-      'dev',
-      hostLink,
-      'onlink',
-    ])
+    const route = [`${entryAddress}/32`, 'via', dataPlaneLinkAddress, 'dev', hostLink, 'onlink']
+    await this.#commands.host('ip', ['route', 'replace', ...route])
   }
 
   /**
@@ -92,7 +77,7 @@ export class HostLink {
       this.#commands.dataPlane('ip', ['link', 'show', 'dev', dataPlaneLink]),
       this.#commands.host('ip', ['-4', 'route', 'show', 'dev', hostLink]),
     ])
-    const link = host.status === 0 ? (JSON.parse(host.stdout) as readonly RawLink[])[0] : undefined
+    const link = host.status === 0 ? (JSON.parse(host.stdout) as readonly ListedLink[])[0] : undefined
     if (link && !isOurs(link, hostLinkAddress)) {
       throw new CodedError('LINK_TAKEN', `the host has another link named ${hostLink}, which the data plane needs`)
     }

@@ -22,12 +22,19 @@ export interface HostAddress {
   readonly isLasting: boolean
 }
 
-interface RawLink {
-  readonly ifname?: string
+/** The fields that are read from a link in the output of `ip -json addr show`. `linkinfo` needs the option `-details`. */
+export interface ListedLink {
+  readonly ifname: string
+  /** the link's MAC */
+  readonly address?: string
+  readonly mtu: number
+  readonly flags: readonly string[]
   readonly linkinfo?: { readonly info_kind?: string }
-  readonly addr_info?: readonly {
-    readonly local?: string
-    readonly scope?: string
+  readonly addr_info: readonly {
+    readonly family: string
+    readonly local: string
+    readonly prefixlen: number
+    readonly scope: string
     readonly temporary?: boolean
     readonly deprecated?: boolean
   }[]
@@ -37,7 +44,7 @@ export const SURVEY_ARGS: readonly string[] = ['-json', '-details', 'addr', 'sho
 
 /** @param listing output of `ip` with SURVEY_ARGS */
 export function hostSurvey(listing: string): HostSurvey {
-  const links = JSON.parse(listing.trim() || '[]') as readonly RawLink[]
+  const links = JSON.parse(listing.trim() || '[]') as readonly Partial<ListedLink>[]
   const addresses = links.flatMap(({ ifname = '', addr_info = [] }) =>
     addr_info.flatMap(({ local, scope, temporary, deprecated }): readonly HostAddress[] =>
       local ? [{ device: ifname, address: local, isLasting: scope === 'global' && !temporary && !deprecated }] : [],

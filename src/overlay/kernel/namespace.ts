@@ -20,30 +20,26 @@ export class DataPlaneNamespace {
    * whether anything was missing.
    */
   async ensure(): Promise<boolean> {
+    const path = this.#commands.dataPlanePath
     if (await this.#alive()) {
-      this.#handle ??= await open(this.#commands.dataPlanePath)
+      this.#handle ??= await open(path)
       return false
     }
     // a name that no longer leads to a namespace is an ordinary file, which must be deleted first
-    await unlink(this.#commands.dataPlanePath).catch(unlessMissing)
+    await unlink(path).catch(unlessMissing)
     if (this.#handle) {
-      await writeFile(this.#commands.dataPlanePath, '')
+      await writeFile(path, '')
       const source = `/proc/${process.pid}/fd/${this.#handle.fd}`
-      const result = await this.#commands.host('mount', [
-        '--no-canonicalize',
-        '--bind',
-        source,
-        this.#commands.dataPlanePath,
-      ])
+      const result = await this.#commands.host('mount', ['--no-canonicalize', '--bind', source, path])
       if (result.status === 0 && (await this.#alive())) return true
-      await unlink(this.#commands.dataPlanePath)
+      await unlink(path)
       await this.close()
     }
     succeed(
       await this.#commands.host('ip', ['netns', 'add', this.#name]),
       "cannot create the data plane's network namespace",
     )
-    this.#handle = await open(this.#commands.dataPlanePath)
+    this.#handle = await open(path)
     return true
   }
 

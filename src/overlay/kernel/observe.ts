@@ -5,6 +5,7 @@ import type { Steps } from '../../lib/async/slices.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { BRIDGE_LINK_LOCAL, BRIDGE_PORT_PREFIX, containerPort } from '../records/data-plane-config.ts'
 import { type EntryMap, entryKey, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
+import { type ListedLink } from './host-survey.ts'
 
 /** Outputs of the commands in OBSERVE_BATCHES, in the same order. */
 export type ObservedTexts = readonly string[]
@@ -97,11 +98,6 @@ interface RawLink {
   }
 }
 
-interface RawAddresses {
-  readonly ifname: string
-  readonly addr_info: readonly { readonly local: string; readonly prefixlen: number; readonly scope: string }[]
-}
-
 interface RawFdb {
   readonly mac: string
   readonly ifname: string
@@ -190,7 +186,7 @@ function linkMake({ ifname, address = '', linkinfo }: RawLink): LinkMake | undef
   }
 }
 
-function addressEntries({ ifname, addr_info }: RawAddresses): readonly KernelEntry[] {
+function addressEntries({ ifname, addr_info }: ListedLink): readonly KernelEntry[] {
   return addr_info
     .filter(({ scope, local }) => scope === 'global' || local === BRIDGE_LINK_LOCAL)
     .map(({ local, prefixlen }) => ({ kind: 'address', device: ifname, address: `${local}/${prefixlen}` }))

@@ -6,6 +6,7 @@ import {
   addLines,
   type EntryMap,
   entryDevice,
+  entryKey,
   type KernelEntry,
   linkLine,
   removeLines,
@@ -105,7 +106,8 @@ function* adding(
   const made = missing.flatMap((entry) =>
     entry.kind === 'link' ? [linkLine(entry.device, entry.make, mtus.get(entry.device) ?? 0, namespace)] : [],
   )
-  const oldRules = missing.flatMap((entry) => (entry.kind === 'rule' ? rulesInPlaceOf(entry, observed) : []))
+  // A rule with the same priority is removed first: the kernel allows several rules of one priority, so a new one replaces none.
+  const oldRules = missing.flatMap((entry) => (entry.kind === 'rule' ? (observed.get(entryKey(entry)) ?? []) : []))
   const removed = (tool: Tool) => oldRules.filter((rule) => toolOf(rule) === tool).flatMap((rule) => removeLines(rule))
   const inHost = made.filter((one) => one.inHost).map(({ line }) => line)
   const inDataPlane = made.filter((one) => !one.inHost).map(({ line }) => line)
@@ -141,18 +143,6 @@ function* linesByKind(
     if (++count % STEP_ENTRIES === 0) yield
   }
   return (tool, ...kinds) => kinds.flatMap((kind) => sorted.get(`${tool} ${kind}`) ?? [])
-}
-
-/**
- * Returns the existing rule with the same priority, which must be removed first: the kernel allows several
- * rules of one priority, so a new rule does not replace the old one.
- */
-function rulesInPlaceOf(
-  { family, priority }: Extract<KernelEntry, { kind: 'rule' }>,
-  observed: EntryMap,
-): readonly KernelEntry[] {
-  const there = observed.get(`rule ${family} ${priority}`)
-  return there ? [there] : []
 }
 
 function* removing(surplus: readonly KernelEntry[]): Steps<readonly Step[]> {

@@ -1,7 +1,8 @@
 // Sockets that reserve a port: while one is open, other programs get EADDRINUSE.
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
-import { createServer, type Server } from 'node:net'
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { errorCode } from '../../lib/errors.ts'
 
 export interface ReservedPort {
@@ -18,7 +19,9 @@ export function reservePort(protocol: 'tcp' | 'udp', port: number, address: stri
 
 async function openTcp(port: number, address: string): Promise<ReservedPort> {
   const server = createServer((socket) => socket.resetAndDestroy())
-  await firstSupported(address === '' ? ['::', '0.0.0.0'] : [address], (host) => listening(server, { host, port }))
+  await firstSupported(address === '' ? ['::', '0.0.0.0'] : [address], (host) =>
+    once(server.listen({ host, port }), 'listening'),
+  )
   server.on('error', () => {}) // accepting a connection can fail, but the port stays reserved
   return { close: () => server.close() }
 }
@@ -39,16 +42,6 @@ async function openUdp(port: number, address: string): Promise<ReservedPort> {
     })
     socket.on('error', () => {})
     return { close: () => socket.close() }
-  })
-}
-
-function listening(server: Server, options: { readonly host: string; readonly port: number }): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject)
-    server.listen(options, () => {
-      server.off('error', reject)
-      resolve()
-    })
   })
 }
 

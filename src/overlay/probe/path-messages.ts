@@ -1,6 +1,8 @@
 // The two kinds of datagrams that nodes exchange to find faults. A probe is sent back unchanged by the peer's kernel. A notice is read by
 // the peer's swarmd-net.
 
+import { tryJson } from '../../lib/encoding/try-json.ts'
+
 export interface Echo {
   readonly kind: 'echo'
   /** `Peer.number` of the probed node */
@@ -51,13 +53,9 @@ export function parseDatagram(datagram: Buffer): Echo | Notice | undefined {
 }
 
 function parseNotice(text: string): Notice | undefined {
-  try {
-    const { nodeId, deadTaskIds, suspects, asks } = JSON.parse(text) as Notice
-    const isValid = typeof nodeId === 'string' && isListOf('string', deadTaskIds) && isListOf('number', suspects)
-    return isValid ? { kind: 'notice', nodeId, deadTaskIds, suspects, asks: Boolean(asks) } : undefined
-  } catch {
-    return undefined
-  }
+  const { nodeId, deadTaskIds, suspects, asks } = (tryJson(text) ?? {}) as Notice
+  const isValid = typeof nodeId === 'string' && isListOf('string', deadTaskIds) && isListOf('number', suspects)
+  return isValid ? { kind: 'notice', nodeId, deadTaskIds, suspects, asks: Boolean(asks) } : undefined
 }
 
 function isListOf(type: 'string' | 'number', value: unknown): boolean {

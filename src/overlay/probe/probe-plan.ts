@@ -1,9 +1,10 @@
 // Plans the probes of `swarmctl network check` on one node: the targets, and the network namespace from which each is probed.
 
 import { isIP } from 'node:net'
-import type { OverlayEndpoint, Peer } from '../../api/data-plane.ts'
+import type { Peer } from '../../api/data-plane.ts'
 import type { ProbeRequest, ProbeResult } from '../../api/network-check.ts'
 import { completeRanges } from '../../api/node-ranges.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
@@ -59,11 +60,11 @@ export function planProbes({ request, state, locals, namespace }: ProbePlanInput
     })
     spaces.push({ namespace, targets })
   }
-  const byNetwork = endpointsByNetwork(state.endpoints.values())
+  const byNetwork = groupBy(state.endpoints.values(), ({ networkId }) => networkId)
   for (const network of [...state.networks.values()].sort((a, b) => compareText(a.id, b.id))) {
     const source = locals.find(({ networkId, sandbox }) => networkId === network.id && sandbox)
     if (network.ingress || !wanted(network.id) || !source?.sandbox) continue
-    const endpoints = byNetwork.get(network.id) ?? []
+    const endpoints = (byNetwork.get(network.id) ?? []).sort((a, b) => compareText(a.taskId, b.taskId))
     const targets = peers.flatMap((peer) => {
       const there = endpoints.filter(({ nodeNumber }) => nodeNumber === peer.number)
       const chosen = there.find(({ serving }) => serving) ?? there[0]
@@ -75,17 +76,6 @@ export function planProbes({ request, state, locals, namespace }: ProbePlanInput
     if (targets.length > 0) spaces.push({ namespace: source.sandbox, targets })
   }
   return spaces.filter(({ targets }) => targets.length > 0)
-}
-
-function endpointsByNetwork(endpoints: Iterable<OverlayEndpoint>): ReadonlyMap<string, readonly OverlayEndpoint[]> {
-  const byNetwork = new Map<string, OverlayEndpoint[]>()
-  for (const endpoint of endpoints) {
-    const there = byNetwork.get(endpoint.networkId) ?? []
-    there.push(endpoint)
-    byNetwork.set(endpoint.networkId, there)
-  }
-  for (const there of byNetwork.values()) there.sort((a, b) => compareText(a.taskId, b.taskId))
-  return byNetwork
 }
 
 function networkTarget(networkId: string, peer: Peer, host: string, mtu: number): ProbeTarget {

@@ -3,6 +3,7 @@
 
 import type { SendHandle } from 'node:child_process'
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
+import { once } from 'node:events'
 import { createServer, type Server, Socket } from 'node:net'
 import { CodedError } from '../../lib/errors.ts'
 
@@ -69,31 +70,17 @@ export async function openSocket(spec: SocketSpec): Promise<RawHandle> {
     return bare('_handle' in socket ? socket._handle : undefined)
   }
   const server = createServer((connection) => connection.destroy())
+  const address = spec.kind === 'unix' ? { path: spec.path } : { host: spec.host, port: spec.port }
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
-    server.listen(listenOptions(spec), resolve)
+    server.listen({ ...address, backlog: BACKLOG }, resolve)
   })
   return handleOfServer(server)
 }
 
-function listenOptions(spec: Exclude<SocketSpec, { kind: 'udp' | 'fd' }>): object {
-  switch (spec.kind) {
-    case 'unix':
-      return { path: spec.path, backlog: BACKLOG }
-    case 'tcp':
-      return { host: spec.host, port: spec.port, backlog: BACKLOG }
-  }
-}
-
 /** Lets `server` accept the connections of a listening socket. Closing the server leaves the socket open in other processes. */
 export async function serveFrom(server: Server, handle: RawHandle): Promise<void> {
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.listen(handle, BACKLOG, () => {
-      server.off('error', reject)
-      resolve()
-    })
-  })
+  await once(server.listen(handle, BACKLOG), 'listening')
 }
 
 export async function readFrom(handle: RawHandle, type: 'udp4' | 'udp6'): Promise<UdpSocket> {

@@ -2,6 +2,7 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { silentLog } from '../../lib/log.ts'
 import { SocketLock } from '../../lib/process/socket-lock.ts'
@@ -18,7 +19,6 @@ const STOP_TIMEOUT_MS = 10_000
 /** Time limit for the end of the holder process, which takes a while on a busy machine. */
 const LOCK_TIMEOUT_MS = 20_000
 const POLL_MS = 50
-const DEFAULT_PORT = 4789
 /** The flags of a listening socket in /proc/net/unix. */
 const LISTENING = '00010000'
 
@@ -62,7 +62,7 @@ async function removeAll(
   say: (line: string) => void,
 ): Promise<void> {
   const instance = (await instanceOf(options.stateDirectory)) ?? 0
-  const config = dataPlaneConfig({ instance, dataPathPort: DEFAULT_PORT })
+  const config = dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT })
   await KernelDataPlane.remove(config)
   say(`removed network namespace ${config.namespace}, link ${config.hostLink} and rules`)
   await Encryption.remove({ config, stateDirectory: options.stateDirectory, log: silentLog, clock })

@@ -179,9 +179,9 @@ export function bridgeMac(network: Pick<OverlayNetwork, 'subnets'>): string {
   return endpointMac(network.subnets.map(({ gateway }) => gateway))
 }
 
-/** MAC of a container's attachment on this node, if the engine has not chosen one. */
-export function attachmentMac(attachment: Pick<LocalAttachment, 'addresses'>): string {
-  return endpointMac(attachment.addresses)
+/** MAC of a container's attachment on this node: the one that the engine has chosen, or else one derived from its addresses. */
+export function attachmentMac({ mac, addresses }: LocalAttachment): string {
+  return mac ? mac.toLowerCase() : endpointMac(addresses)
 }
 
 const TABLE_BASE = 10_000

@@ -70,7 +70,7 @@ export interface LocalAttachment {
   readonly sandbox?: string
   /** The container's host-mode ports. Only its attachment to the gateway network has them. */
   readonly ports?: readonly HostModePort[]
-  /** Name servers for names outside the cluster (DNS_DRIVER_OPTION); absent: the name servers of the host. */
+  /** Name servers for names outside the cluster (the driver option ENDPOINT_DNS_KEY); absent: the name servers of the host. */
   readonly nameServers?: readonly string[]
   /** Set for a task that is also on networks which the engine manages itself. `gateway` means that one of them has the default route. */
   readonly others?: OtherNetworks
@@ -80,9 +80,6 @@ export type OtherNetworks = 'gateway' | 'internal'
 
 /** Id of the egress network. Each node has its own, for containers that need access to the outside but publish no ports. */
 export const EGRESS_NETWORK_ID = 'egress'
-
-/** Driver option of an end point: addresses of the container's own name servers (`--dns`), separated by commas. */
-export const DNS_DRIVER_OPTION = 'io.swarmctl.dns'
 
 export const EMPTY_STATE: DesiredState = {
   self: undefined,

@@ -2,7 +2,7 @@
 // them, and the engine's network driver in swarmd-net reads them.
 
 import { DNS_ADDRESS } from './data-plane-config.ts'
-import { DNS_DRIVER_OPTION, type HostModePort, type LocalAttachment, type OtherNetworks } from './desired-state.ts'
+import { type HostModePort, type LocalAttachment, type OtherNetworks } from './desired-state.ts'
 
 /** The engine's name of swarmd's network driver. It ends in a number if several nodes share a machine. */
 export const OUR_DRIVER = /^swarmctl\d*$/
@@ -28,7 +28,8 @@ export const PORTS_NETWORK_NAME = 'swarmctl_ports'
 /** An invalid resolver option (HostConfig.DnsOptions) that tasks of older versions have. It kept the engine from starting its resolver. */
 export const NO_ENGINE_RESOLVER = 'ndots:'
 
-export const ENDPOINT_DNS_KEY = DNS_DRIVER_OPTION
+/** Driver option of an end point: addresses of the container's own name servers (`--dns`), separated by commas. */
+export const ENDPOINT_DNS_KEY = 'io.swarmctl.dns'
 
 export function upstreamsOption(servers: readonly string[]): string {
   return servers.join(',')

@@ -2,6 +2,7 @@
 // and we must not change the administrator's tables. Probes between nodes miss this fault, since tunnels skip the forward hook.
 
 import { type DataPlaneProblem, FORWARD_DROPPED } from '../../api/data-plane.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Command } from '../kernel/host-command.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
@@ -192,9 +193,5 @@ async function outerLinks(command: Command, address: string): Promise<readonly s
  * Runs a command and parses its output. Returns `undefined` if that is not JSON: older versions of `nft` print broken JSON for some rules.
  */
 async function jsonOf<T>(command: Command, argv: readonly string[]): Promise<T | undefined> {
-  try {
-    return JSON.parse((await command(argv)).stdout) as T
-  } catch {
-    return undefined
-  }
+  return tryJson((await command(argv)).stdout) as T | undefined
 }

@@ -9,7 +9,7 @@ import { errorCode } from '../../lib/errors.ts'
 import { parseCidr } from '../../lib/ip/cidr.ts'
 import { programName } from '../../lib/process/process-name.ts'
 import { type Command, hostCommand } from '../kernel/host-command.ts'
-import { OWN_LINK } from '../kernel/host-survey.ts'
+import { type ListedLink, OWN_LINK } from '../kernel/host-survey.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
 import { TAILSCALE_LINK } from '../records/data-plane-config.ts'
 
@@ -21,17 +21,15 @@ async function outputOf(argv: readonly string[], command: Command = DIRECT): Pro
   return status === 0 ? stdout : ''
 }
 
+async function listedByIp<T>(args: readonly string[], command: Command | undefined): Promise<readonly T[]> {
+  return JSON.parse((await outputOf(['ip', '-json', ...args], command)) || '[]') as T[]
+}
+
 interface Route {
   /** Such as `blackhole`; absent for unicast routes. */
   readonly type?: string
   readonly dst?: string
   readonly dev?: string
-}
-
-interface Link {
-  readonly ifname: string
-  readonly mtu: number
-  readonly addr_info?: readonly { readonly local?: string }[]
 }
 
 /**
@@ -96,12 +94,10 @@ const LARGEST_PACKET_BYTES = 65_535
  * 0: unknown.
  */
 export async function mtuOfAddress(address: string, command?: Command): Promise<number> {
-  const links = JSON.parse((await outputOf(['ip', '-json', 'addr', 'show'], command)) || '[]') as readonly Link[]
+  const links = await listedByIp<ListedLink>(['addr', 'show'], command)
   const link = links.find((one) => one.addr_info?.some(({ local }) => local === address))
   if (link) return Math.min(link.mtu, LARGEST_PACKET_BYTES)
-  const routes = JSON.parse(
-    (await outputOf(['ip', '-json', 'route', 'show', 'default'], command)) || '[]',
-  ) as readonly Route[]
+  const routes = await listedByIp<Route>(['route', 'show', 'default'], command)
   const device = routes.find(({ dev }) => dev !== undefined)?.dev
   return links.find(({ ifname }) => ifname === device)?.mtu ?? 0
 }

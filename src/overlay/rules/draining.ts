@@ -3,15 +3,6 @@
 
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { DATA_PLANE_TABLE } from '../records/data-plane-config.ts'
-import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
-
-export function drainingFragment(addresses: readonly string[]): Fragment {
-  return elementFragment(
-    addresses.map(
-      (key): SetElement => ({ table: 'dataPlane', set: `draining${key.includes(':') ? 6 : 4}`, key, value: '' }),
-    ),
-  )
-}
 
 /** Arguments of the `nft` calls, in the data plane's namespace, that list the packet counters. `drainingPackets` reads their output. */
 export const DRAINING_QUERIES: readonly (readonly string[])[] = ['draining4', 'draining6'].map((set) => [

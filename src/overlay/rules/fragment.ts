@@ -54,6 +54,13 @@ export function elementFragment(elements: readonly SetElement[]): Fragment {
   return { ...EMPTY_FRAGMENT, elements }
 }
 
+/** Puts each address into the data plane's set for its IP family: `NAME4` or `NAME6`. */
+export function addressFragment(name: 'draining' | 'confined', addresses: readonly string[]): Fragment {
+  return elementFragment(
+    addresses.map((key) => ({ table: 'dataPlane', set: `${name}${key.includes(':') ? 6 : 4}`, key, value: '' })),
+  )
+}
+
 /** An nft script for each namespace. Each script is a single transaction; an empty script changes nothing. */
 export interface Scripts {
   readonly host: string

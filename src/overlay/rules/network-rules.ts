@@ -1,5 +1,5 @@
-// Creates the nftables set elements that depend on the cluster's networks. They allow forwarding within an overlay, masquerade clients that
-// have an address of a cluster network, and keep some containers from reaching the outside.
+// Creates the nftables set elements that depend on the cluster's networks. They allow forwarding within an overlay, and masquerade clients
+// that have an address of a cluster network.
 
 import type { OverlayNetwork } from '../../api/data-plane.ts'
 import { type Cidr, containsCidr, formatCidr, parseCidr } from '../../lib/ip/cidr.ts'
@@ -44,16 +44,4 @@ function subnetElements(table: 'host' | 'dataPlane', cidrs: readonly Cidr[]): re
     if (!last || !containsCidr(last, cidr)) kept.push(cidr)
   }
   return kept.map((cidr) => ({ table, set: `subnets${cidr.family}`, key: formatCidr(cidr), value: '' }))
-}
-
-/**
- * For tasks whose networks are all internal, apart from the gateway network: keeps them from reaching the outside.
- * @param addresses the task's addresses on the gateway network
- */
-export function confinedFragment(addresses: readonly string[]): Fragment {
-  return elementFragment(
-    addresses.map(
-      (key): SetElement => ({ table: 'dataPlane', set: `confined${key.includes(':') ? 6 : 4}`, key, value: '' }),
-    ),
-  )
 }

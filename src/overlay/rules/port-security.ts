@@ -19,7 +19,7 @@ export function portSecurityFragment(
   network: OverlayNetwork | undefined,
 ): Fragment {
   const port = `"${bridgePort(local.endpointId)}"`
-  const mac = local.mac === '' ? attachmentMac(local) : local.mac.toLowerCase()
+  const mac = attachmentMac(local)
   const given = local.addresses.flatMap((text) => parseAddress(text.split('/')[0] ?? '') ?? [])
   const gateway = local.networkId === EGRESS_NETWORK_ID || network?.ingress === true
   const derived = gateway

@@ -9,14 +9,13 @@ import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
-import { drainingFragment } from './draining.ts'
-import { additions, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
+import { additions, addressFragment, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
 import { type FragmentId, FragmentMap } from './fragment-map.ts'
 import { type HostLinks, hostLinksFragment, NO_HOST_LINKS } from './host-link-rules.ts'
 import { hostPortsFragment } from './host-ports.ts'
 import { hostTable } from './host-table.ts'
 import { MemberNumbers } from './members.ts'
-import { confinedFragment, networksFragment } from './network-rules.ts'
+import { networksFragment } from './network-rules.ts'
 import { peerFragment, peersFragment, sealedFragment } from './peer-rules.ts'
 import { portSecurityFragment } from './port-security.ts'
 import { proxyFragment } from './proxy-rules.ts'
@@ -356,7 +355,7 @@ export class RuleSet {
         return { ...secured, chains, elements: [...secured.elements, ...elements] }
       }
       case 'drain':
-        return drainingFragment(this.#draining.get(key) ?? [])
+        return addressFragment('draining', this.#draining.get(key) ?? [])
       default:
         return EMPTY_FRAGMENT
     }
@@ -380,6 +379,7 @@ export class RuleSet {
     })
   }
 
+  /** Keeps a task from reaching the outside if all of its networks, apart from the gateway network, are internal. */
   #deriveConfined(state: DesiredState, taskId: string): Fragment {
     const endpoints = [...this.#endpointsOfTask.of(taskId)].flatMap((key) => this.#endpoints.get(key) ?? [])
     const placed = endpoints.flatMap((endpoint) => {
@@ -389,7 +389,8 @@ export class RuleSet {
     const others = placed.filter(({ network }) => !network.ingress)
     if (others.length === 0 || others.some(({ network }) => !network.internal)) return EMPTY_FRAGMENT
     const gateways = placed.filter(({ network }) => network.ingress)
-    return confinedFragment(
+    return addressFragment(
+      'confined',
       gateways.flatMap(({ endpoint, network }) => addressesIn(this.#options.config, endpoint, network)),
     )
   }

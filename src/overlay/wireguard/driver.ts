@@ -3,7 +3,6 @@
 import type { DeviceChange, ObservedDevice } from './plan.ts'
 
 export interface TunnelDriver {
-  readonly kind: 'kernel' | 'wireguard-go'
   /** Resolves when the device exists and answers `observe`. An existing device with this name is removed first. */
   create(name: string, mtu: number): Promise<void>
   /** `undefined`: the device does not exist or does not answer. */

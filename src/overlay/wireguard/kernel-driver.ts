@@ -9,7 +9,6 @@ import type { DeviceChange, ObservedDevice, ObservedPeer } from './plan.ts'
 const ADD = 'cat | wg addconf "$0" /dev/stdin'
 
 export class KernelDriver implements TunnelDriver {
-  readonly kind = 'kernel'
   readonly #command: Command
 
   constructor(options: { readonly command: Command }) {

@@ -3,6 +3,7 @@
 // are discarded, instead of leaving unencrypted.
 
 import type { Command } from '../kernel/host-command.ts'
+import { type ListedLink } from '../kernel/host-survey.ts'
 import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
 import type { Tunnels } from './plan.ts'
 
@@ -35,7 +36,7 @@ export async function observeLinks(
     command(['ip', '-j', 'address', 'show']),
     routesOf('type', 'blackhole'),
   ])
-  const links = readJson<LinkJson>(listing.stdout).filter(({ ifname }) => own.includes(ifname))
+  const links = readJson<ListedLink>(listing.stdout).filter(({ ifname }) => own.includes(ifname))
   const routes = await Promise.all(
     links.map(async ({ ifname }) => (await routesOf('dev', ifname)).map(({ dst }) => [dst, ifname] as const)),
   )
@@ -94,13 +95,6 @@ export function linkCommands(tunnels: Tunnels, observed: ObservedLinks): readonl
   for (const [to, device] of observed.routes)
     if (!tunnels.routes.has(to)) commands.push(`route delete ${to} dev ${device}`)
   return commands
-}
-
-interface LinkJson {
-  readonly ifname: string
-  readonly mtu: number
-  readonly flags: readonly string[]
-  readonly addr_info: readonly { readonly family: string; readonly local: string; readonly prefixlen: number }[]
 }
 
 interface RouteJson {

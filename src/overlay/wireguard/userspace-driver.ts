@@ -35,7 +35,6 @@ const ENDED_WITHIN_MS = 1000
 const START = 'mkdir -p /var/run/wireguard && mount --bind "$1" /var/run/wireguard && exec wireguard-go -f "$2"'
 
 export class UserspaceDriver implements TunnelDriver {
-  readonly kind = 'wireguard-go'
   readonly #options: UserspaceDriverOptions
 
   constructor(options: UserspaceDriverOptions) {
