@@ -11,7 +11,7 @@ const DEFAULT_DATA_ROOT = '/var/lib/docker'
 const FALSE = /^(0|f|false)$/i
 
 /**
- * Never throws: the list is empty if the engine has no name servers of its own.
+ * Returns the name servers that the engine is configured with (`--dns`); empty if it has none. Never throws.
  * @param dataRoot the engine's DockerRootDir, which distinguishes it from other engines on this machine
  */
 export async function engineNameServers(dataRoot: string): Promise<readonly string[]> {
@@ -30,7 +30,7 @@ export interface EngineSettings {
   readonly nameServers: readonly string[]
   /** The setting `iptables`: whether the engine writes firewall rules. */
   readonly hasFirewall: boolean
-  /** The setting `ip-masq`. */
+  /** The setting `ip-masq`: whether the engine masquerades the outgoing traffic of containers. */
   readonly masquerades: boolean
 }
 
@@ -48,7 +48,7 @@ export function engineSettings(argv: readonly string[], config: string): EngineS
   }
 }
 
-/** Engines in containers are left out: they have another network namespace. */
+/** The process ids of the running engines. Engines in containers are left out: they have another network namespace. */
 async function enginePids(): Promise<readonly string[]> {
   const namespaceOf = (pid: string) => readlink(`/proc/${pid}/ns/net`).catch(() => '')
   const own = await namespaceOf('self')

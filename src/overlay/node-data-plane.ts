@@ -82,7 +82,7 @@ const DRAIN_POLL_MS = 250
 const UNSERVED_MAX_MS = 10_000
 /** Maximum number of container names in a problem's message. */
 const NAMED_MAX = 20
-/** Distance between the VXLAN ports of nodes that share a host's network namespace. */
+/** If several nodes share a host's network namespace, their VXLAN port numbers are this far apart. */
 const PORTS_PER_INSTANCE = 10
 const NOTHING_COUNTED = { masquerades: 0, isolatedPackets: 0, spoofedPackets: 0, guardedPackets: 0 }
 
@@ -98,10 +98,10 @@ export class NodeDataPlane {
   readonly #encryption: Encryption
   readonly #leftovers: Leftovers
   readonly #paths: PathKeeper
-  /** End points that are joined according to the saved state, but whose links were lost in a reboot. */
+  /** Ids of end points that a container uses according to the saved state, but whose network links were lost in a reboot. */
   #linkless = new Set<string>()
   #forwardProblems: readonly DataPlaneProblem[] = []
-  /** `KernelDataPlane.hostRuleChanges` when the host's forward chains were last read. */
+  /** The value that `KernelDataPlane.hostRuleChanges` had when the host's forward chains were last read. */
   #forwardReadAt = -1
   #store = new DesiredStore()
   #config: DataPlaneConfig | undefined
@@ -399,7 +399,9 @@ export class NodeDataPlane {
     this.#names.changed(keys)
   }
 
-  /** Fills `#linkless`. No container can join a network while this runs, since `#kernel` is not set yet. */
+  /**
+   * Finds the end points whose network link is missing. No container can join a network while this runs, since `#kernel` is not set yet.
+   */
   async #findLinkless(kernel: KernelDataPlane): Promise<void> {
     const ids = [...this.engine.locals()].map(({ endpointId }) => endpointId)
     const links = ids.length > 0 ? await kernel.linkNames() : new Set()

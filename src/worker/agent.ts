@@ -77,7 +77,7 @@ export interface AgentOptions {
    * managers wait a minute for this node to return.
    */
   readonly witness?: WitnessHost
-  /** opened and closed by `run` */
+  /** The agent's `run` opens and closes this storage. */
   readonly storage: WorkerStorage
   readonly clock: Clock
   readonly random: Random
@@ -88,7 +88,7 @@ export interface AgentOptions {
   readonly address: string
   readonly dataPathAddress: string
   readonly featureLevel: number
-  /** adds labels, generic resources and certificates to the engine's description */
+  /** Returns the node's description: the engine's own, with labels, generic resources and certificates added. */
   readonly describe: (engine: NodeDescription) => NodeDescription
   /**
    * Returns the ids of attachments whose plain container (`docker run --network`) exists, running or not. The worker releases all other
@@ -99,7 +99,7 @@ export interface AgentOptions {
   readonly onAssigned?: () => void
   /** connects to this node's own Docker API, so that managers can use it; undefined if there is none */
   readonly localApi?: () => Promise<Duplex>
-  /** Called when managers, role, availability or labels have changed. The worker has already stored the new managers. */
+  /** Called when the list of managers, or this node's role, availability or labels have changed. The new list is already stored. */
   readonly onClusterChange: (message: ClusterMessage) => void
 }
 
@@ -142,12 +142,12 @@ export class Agent {
   #hasUnsentDescription = false
   /** whether the manager of the last session is new enough to support data planes */
   #managerKnowsDataPlane = false
-  /** set while the worker runs */
+  /** the task manager; undefined while the worker does not run */
   #tasks: TaskManager | undefined
   #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
   #prefetcher: ImagePrefetcher | undefined
-  /** Counts the proxy's requests. The agent does not run it; the caller must. */
+  /** Counts the proxy's requests. The agent does not call its `run`, so the agent's owner must. */
   readonly requests: RequestCounter
   /** Time from sending a heartbeat to its answer. It shows delays of the manager, the network and this node. */
   readonly heartbeats = new Histogram(HEARTBEAT_BUCKETS_MS)
@@ -218,7 +218,7 @@ export class Agent {
     return this.#picker.managers
   }
 
-  /** Tries the manager at this address next. If that fails, tries the known managers again. */
+  /** Makes the worker dial the manager at this address next. If that fails, the worker dials the known managers again. */
   tryManager(address: string): void {
     this.#picker.redirected({ nodeId: '', address })
   }
@@ -276,14 +276,14 @@ export class Agent {
     return this.#assignments.tasks().filter(isAttachment)
   }
 
-  /** The networks of `attachments`, by id. */
+  /** The networks to which this node's plain containers are attached, by id. */
   attachedNetworks(): ReadonlyMap<string, Network> {
     const ids = this.attachments().flatMap((task) => task.attachments.map(({ networkId }) => networkId))
     const found = ids.map((id) => this.#assignments.get({ kind: 'network', id }))
     return new Map(found.flatMap((one) => (one?.kind === 'network' ? [[one.network.id, one.network]] : [])))
   }
 
-  /** Sets the problems of this node's network that only swarmd knows. Managers get them with the data plane's report. */
+  /** Sets the problems of this node's network that only swarmd knows. Managers get these problems with the data plane's report. */
   setOwnProblems(problems: readonly DataPlaneProblem[]): void {
     this.#reporter.setOwnProblems(problems)
   }

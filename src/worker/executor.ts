@@ -49,14 +49,14 @@ export interface ResolvedTask {
 export interface MissingImage {
   readonly kind: 'missing'
   readonly problem: string
-  /** The registry has answered, and does not have the image or refuses the login. */
+  /** True if the registry has answered that it does not have the image, or has refused the login. */
   readonly isRefused: boolean
 }
 
 export interface EngineLoss {
-  /** false: no container survives the engine's restart */
+  /** Whether the engine has live-restore. Without it, no container survives a restart of the engine. */
   readonly hasLiveRestore: boolean
-  /** The engine has begun to stop all containers. */
+  /** Whether the engine is shutting down, and has begun to stop all containers. */
   readonly isShuttingDown: boolean
 }
 
@@ -69,7 +69,7 @@ export interface ContainerWatcher {
   readonly onList: (containers: readonly ObservedContainer[], withSteps?: readonly string[]) => void
   readonly onChange: (container: ObservedContainer) => void
   readonly onGone: (container: Pick<ObservedContainer, 'taskId' | 'containerId'>) => void
-  /** The engine does not answer, so the known state may be outdated until the next `onList`. */
+  /** Called when the engine does not answer. The known state of the containers may be outdated until the next `onList`. */
   readonly onLost: (error: unknown, loss: EngineLoss) => void
 }
 
@@ -80,7 +80,7 @@ export interface ContainerWatcher {
 export interface Executor {
   /** The engine's description of this node. */
   describe(): Promise<NodeDescription>
-  /** Watches the containers until `signal` aborts, also across restarts of the engine. Only one watch at a time. */
+  /** Watches the containers until `signal` aborts, also across restarts of the engine. Calls must not overlap. */
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
   prepare(resolved: ResolvedTask, signal: AbortSignal): Promise<ObservedContainer>
@@ -94,7 +94,10 @@ export interface Executor {
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
    */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
-  /** Whether the process of a container that was last seen running still exists; undefined if that cannot be seen. Needs no engine. */
+  /**
+   * Whether the process of a container that was last seen running still exists; undefined if that cannot be seen. It works while the engine
+   * is down.
+   */
   runs(container: ObservedContainer): boolean | undefined
   /**
    * The TCP ports on which the container listens now, in ascending order, except those bound to loopback. undefined if the container does
@@ -107,7 +110,8 @@ export interface Executor {
   socketCount(container: ObservedContainer): number | undefined
   /**
    * Runs the task's hooks of this phase in order, each within its time limit. The first failure throws TASK_FAILED with the end of the
-   * hook's output. An abort ends only the wait: the next call, even from another process, resumes and repeats no finished hook.
+   * hook's output. An abort does not stop a running hook. The next call, even from another process, waits for that hook and skips the
+   * finished ones.
    */
   runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void>
   /** Removes what a failed or aborted `pre_start` has left, and kills a step that still runs. */

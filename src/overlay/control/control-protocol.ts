@@ -44,7 +44,7 @@ export interface ControlCalls {
   /** Answers as soon as the report's serial number differs from `serial`, or after WATCH_MS. */
   readonly Watch: { readonly request: { readonly serial: number }; readonly answer: ReportAnswer }
   readonly Report: { readonly request: object; readonly answer: ReportAnswer }
-  /** `kernel`: include the kernel's counters, which are slow to read. */
+  /** If `kernel` is true, the answer includes the kernel's counters, which are slow to read. */
   readonly Statistics: { readonly request: { readonly kernel: boolean }; readonly answer: DataPlaneStatistics }
   readonly Drained: { readonly request: DrainOptions; readonly answer: object }
   /** Answers, then replaces swarmd-net's server process with a new one that runs `program`. */

@@ -212,7 +212,7 @@ export class NetClient implements DataPlane, WitnessControl {
     await this.#options.remove()
   }
 
-  /** Ends this client only; swarmd-net keeps running. */
+  /** Closes this client. swarmd-net keeps running. */
   async close(): Promise<void> {
     this.#closed.abort()
     await this.#sending
@@ -296,7 +296,7 @@ export class NetClient implements DataPlane, WitnessControl {
       try {
         const version = await askVersion(socketPath, clock, this.#closed.signal)
         const replaced = upgradedPid !== 0 && version.pid !== upgradedPid
-        // the replacement may have any build, since the program on disk may have changed after `ownBuild` was read
+        // Accept the new swarmd-net whatever its build is, since the program on disk may have changed after `ownBuild` was read.
         if (version.build === ownBuild || replaced) return version
         if (upgradedPid === 0) {
           log.info({ from: version.version, pid: version.pid }, 'replacing swarmd-net by this version')

@@ -36,7 +36,10 @@ export interface DnsServerOptions {
    * all addresses, for queries to the gateway address of an overlay.
    */
   readonly udp: readonly dgram.Socket[]
-  /** Must be created with `allowHalfOpen`, since clients may end their side of a connection before they have all answers. */
+  /**
+   * The TCP servers. They must be created with `allowHalfOpen`, since clients may end their side of a connection before they have all
+   * answers.
+   */
   readonly tcp: readonly net.Server[]
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>

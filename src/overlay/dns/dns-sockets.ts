@@ -62,7 +62,7 @@ export async function openDnsSockets(holder: HolderLink, namespace: string, addr
   }
 }
 
-/** Must be called after the data plane's namespace was removed. */
+/** Closes the name server's sockets, also in the holder process. Call this after the data plane's namespace was removed. */
 export function dropDnsSockets(holder: HolderLink): void {
   holder.drop(dnsNames(holder))
 }

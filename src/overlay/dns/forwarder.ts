@@ -85,7 +85,7 @@ export class Forwarder {
   }
 }
 
-/** Contains every property of a query that can change the answer. */
+/** The key of a query in the cache. It contains every property of the query that can change the answer. */
 function cacheKey({ name, type, class: class_, flags, edns }: Query, servers: readonly NameServer[]): string {
   const wishes = `${flags & 0x0130}/${edns ? Number(edns.dnssecOk) : '-'}`
   const asked = servers.map(({ address, inside }) => (inside ? `inside:${address}` : address))

@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import type { Clock } from '../../lib/time/clock.ts'
 
-/** The C library, too, uses only the first three name servers. */
+/** At most this many name servers are used, as in the C library. */
 const SERVERS_MAX = 3
 const FRESH_MS = 2000
 
@@ -23,7 +23,7 @@ export class HostNameServers {
     this.#clock = options.clock
   }
 
-  /** Never throws: the list is empty if the file cannot be read. */
+  /** Reads the name servers from the file. If the file cannot be read, the list becomes empty. Never throws. */
   async load(): Promise<void> {
     this.#readAtMs = this.#clock.nowMs()
     const text = await readFile(this.#path, 'utf8').catch(() => '')

@@ -34,7 +34,7 @@ export interface LookupOptions {
   readonly onSilent: (server: NameServer) => void
 }
 
-/** Resolvers in containers give up after 5 s, so the answer must come earlier. */
+/** The time limit for a whole lookup. Resolvers in containers give up after 5 s, so the answer must come earlier. */
 const TOTAL_MS = 4500
 const ATTEMPT_MS = 1500
 const ATTEMPTS_MAX = 6
@@ -128,7 +128,7 @@ class Lookup {
   }
 }
 
-/** Uses a new socket for each query: its random port makes answers harder to forge. */
+/** Sends queries over UDP. Each query gets a new socket, whose random port makes answers harder to forge. */
 export function udpTransport(port: number): Transport {
   return ({ address }, packet, on) => {
     const socket = dgram.createSocket(net.isIP(address) === 6 ? 'udp6' : 'udp4')

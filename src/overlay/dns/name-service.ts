@@ -106,7 +106,7 @@ export class NameService {
     this.#server = undefined
   }
 
-  /** Must be called after the data plane's namespace was removed. */
+  /** Closes the name server's sockets, also in the holder process. Call this after the data plane's namespace was removed. */
   end(): void {
     this.close()
     dropDnsSockets(this.#options.holder)

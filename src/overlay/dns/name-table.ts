@@ -16,7 +16,7 @@ import type { DesiredState } from '../records/desired-state.ts'
 import { nameKey } from '../records/name-key.ts'
 import { encodeRecord, TYPE } from './message.ts'
 
-/** Clients must not cache addresses of tasks: a task that is about to stop must get no new connections. */
+/** The time to live of a task's address. Clients must not cache it, because a task that is about to stop must get no new connections. */
 const TASK_TTL_SECONDS = 0
 /**
  * A service keeps its virtual address when its tasks change, so clients may cache the address. They may do so only
@@ -79,7 +79,7 @@ export class NameTable {
   #version = 0
   #backendSubnet = DEFAULT_NODE_RANGES.backendSubnet
 
-  /** Rises with each update. Results of `find` are valid only for the version from which they come. */
+  /** A counter that rises with each update of the table. Results of `find` are outdated once it has changed. */
   get version(): number {
     return this.#version
   }
@@ -154,9 +154,9 @@ export class NameTable {
   }
 
   /**
-   * Returns the addresses to ask if a container's name server is `address`. For the virtual address of a service,
-   * these are the addresses of its tasks; any other address is returned unchanged. `undefined`: the address is
-   * outside the client's networks.
+   * Returns the addresses to which a query is forwarded if a container's name server is `address`. For the virtual address of a service,
+   * these are the addresses of its tasks; any other address is returned unchanged. `undefined`: the address is outside the client's
+   * networks.
    */
   findServers(networkIds: readonly string[], address: string): readonly string[] | undefined {
     const parsed = parseAddress(address)

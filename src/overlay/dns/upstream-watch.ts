@@ -26,7 +26,7 @@ const NEEDED_MS = 300_000
 
 export class UpstreamWatch {
   readonly #options: UpstreamWatchOptions
-  /** The running series of checks. Set from a failed lookup until the next answer. */
+  /** The state of the repeated queries for the root zone. It exists from a failed lookup until the name servers answer again. */
   #series: { failures: number; timer?: Timer } | undefined
   #failedAtMs = 0
   #message = ''
@@ -39,7 +39,7 @@ export class UpstreamWatch {
     return this.#message === '' ? [] : [{ code: UPSTREAM_DNS_DEAD, message: this.#message, subject: '' }]
   }
 
-  /** Must be called with the outcome of each forwarded query. */
+  /** Starts or stops the checks of the name servers. Must be called with the outcome of each forwarded query. */
   observe({ name }: Pick<Query, 'name'>, asked: readonly NameServer[], response: Response | undefined): void {
     // A failed lookup of a name without a dot is ignored: it is probably for a service that does not exist yet.
     if (isAnswer(response) ? !this.#series : !name.includes('.')) return

@@ -62,7 +62,7 @@ const ENGINE_ANSWER_MS = 3000
 
 export class ContainerSetup {
   readonly #options: ContainerSetupOptions
-  /** By the path of the container's network namespace. */
+  /** The state of each container's setup, by the path of the container's network namespace. */
   readonly #setups = new Map<string, SetupState>()
   readonly #closed = new AbortController()
 
@@ -81,7 +81,7 @@ export class ContainerSetup {
   }
 
   /**
-   * Call this before answering the engine's Join. Never rejects.
+   * Sets up DNS and the hosts file of a container that joins a network. Call this before answering the engine's Join. Never rejects.
    * @param linkName the requested name of the link in the container
    * @returns the prefix from which the engine forms the link's name
    */
@@ -94,7 +94,10 @@ export class ContainerSetup {
     return prefix
   }
 
-  /** Call this after the engine has moved the link into the container, and before the container's program starts. Never rejects. */
+  /**
+   * Renames the container's link, and corrects its hosts file. Call this after the engine has moved the link into the container, and before
+   * the container's program starts. Never rejects.
+   */
   async placed(local: LocalAttachment): Promise<void> {
     const { sandbox = '', endpointId } = local
     const renames = this.#setups.get(sandbox)?.renames
@@ -114,7 +117,10 @@ export class ContainerSetup {
     if (local) await this.#correctHosts(local, true)
   }
 
-  /** Call this after the attachment was removed from `locals`. Never rejects. */
+  /**
+   * Updates the DNS rules and the hosts file of a container that has left a network. Call this after the attachment was removed from
+   * `locals`. Never rejects.
+   */
   async left({ sandbox = '', addresses }: LocalAttachment): Promise<void> {
     const setup = this.#setups.get(sandbox)
     if (!setup) return

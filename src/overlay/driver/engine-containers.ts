@@ -43,7 +43,10 @@ interface Run {
   readonly signal: AbortSignal
   readonly tasks: Set<string>
   readonly networks: Map<string, ListedNetwork>
-  /** The engine's data directory. Empty until the engine answers requests: a starting engine calls its network drivers before it does. */
+  /**
+   * The engine's data directory. Empty until the engine answers requests: a starting engine calls its network drivers before it serves its
+   * API.
+   */
   dataRoot: string
 }
 
@@ -66,13 +69,13 @@ const EVENTS = { type: ['container', 'network'], event: ['create', 'destroy', 'r
 export class EngineContainers {
   readonly #options: EngineContainersOptions
   readonly #containers = new Map<string, EngineContainer>()
-  /** By the container's id. */
+  /** The unfinished inspections of containers, by the container's id. */
   readonly #readings = new Map<string, Reading>()
   readonly #closed = new AbortController()
   #nameServers: readonly string[] = []
   #names: EngineNames | undefined
   #run: Run | undefined
-  /** Pending from the moment of connecting to the engine until its containers have been listed; `undefined` at other times. */
+  /** Resolves when the engine's containers have been listed after a new connection; `undefined` while no such listing runs. */
   #listing: Promise<void> | undefined
   #isWanted = false
 

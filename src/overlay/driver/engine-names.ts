@@ -17,7 +17,7 @@ export interface EngineAttachment {
   readonly addresses: readonly string[]
   /** The container's DNS names on this network. The first one is the container's name. */
   readonly names: readonly string[]
-  /** As in EndpointSettings.Links: `name`, `name:alias` or `/name:/container/alias`. */
+  /** The container's `--link` entries on this network, in the engine's notation: `name`, `name:alias` or `/name:/container/alias`. */
   readonly links: readonly string[]
 }
 

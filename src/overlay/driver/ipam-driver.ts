@@ -26,7 +26,7 @@ export function ipamDriverMethods(engine: EngineState): Readonly<Record<string, 
   }
 }
 
-/** The pool's id contains its subnet, so that no pools have to be saved. */
+/** Accepts the requested subnet as an address pool. The pool's id contains its subnet, so that no pools have to be saved. */
 function requestPool(request: Answer): Answer {
   const pool = text(request.Pool)
   if (!parseCidr(pool)) throw new CodedError('INVALID_POOL', 'the request has no subnet')

@@ -284,7 +284,7 @@ export function gatewayOf(
 
 const ENGINE_ID = /^[0-9a-f]{12,64}$/
 
-/** Checks the id, since it becomes part of a link's name. */
+/** Returns an id from the engine's request. It must be hexadecimal, since it becomes part of a link's name. */
 function idOf(value: unknown): string {
   if (typeof value === 'string' && ENGINE_ID.test(value)) return value
   throw new CodedError('INVALID_REQUEST', 'the id is not hexadecimal')

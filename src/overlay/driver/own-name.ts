@@ -5,7 +5,7 @@
 import { constants, open } from 'node:fs/promises'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 
-/** Larger files are left alone: the container can write to the file, so it may have any size. */
+/** A hosts file above this size is not corrected. The container can write to the file, so it may have any size. */
 const FILE_BYTES_MAX = 1024 * 1024
 
 /**

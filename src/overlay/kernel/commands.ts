@@ -8,7 +8,7 @@ import { inDialect, NFT_TRIAL, type NftDialect, nftDialect } from './nft-dialect
 import { NftPrompt } from './nft-prompt.ts'
 import type { Batch, Step } from './plan.ts'
 
-/** Limit for one command. Tools can hang, for example on a kernel lock while a device is being removed. */
+/** The time limit for one command. Tools can hang, for example on a kernel lock while a device is being removed. */
 const TIMEOUT_MS = 30_000
 
 export interface Namespaces {
@@ -117,7 +117,7 @@ export function problemOf({ stderr, status }: CommandResult): string {
   return text === '' ? `status ${status}` : text.slice(0, PROBLEM_LENGTH)
 }
 
-/** Rejects only if the program cannot be started. */
+/** Runs a program in a new process. Rejects only if the program cannot be started. */
 function run(command: string, args: readonly string[], input?: string): Promise<CommandResult> {
   const child = spawn(command, args, {
     stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],

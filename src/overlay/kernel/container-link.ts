@@ -12,13 +12,16 @@ import { type ListedLink } from './host-survey.ts'
 import { type CommandResult } from './launcher.ts'
 
 export interface Placement {
-  /** In CIDR notation. */
+  /** The link's addresses, in CIDR notation. */
   readonly addresses: readonly string[]
   /** Next hops of the default routes; empty on networks without a default route. */
   readonly gateways: readonly string[]
 }
 
-/** Never throws: after an error the container keeps its old MTU, and packets that are too large are fragmented or lost. */
+/**
+ * Sets the MTU of the link's end in the container. Never throws: after an error the container keeps its old MTU, and packets that are too
+ * large are fragmented or lost.
+ */
 export async function setContainerMtu(
   commands: Commands,
   local: LocalAttachment,
@@ -37,7 +40,7 @@ export async function setContainerMtu(
   }
 }
 
-/** Never throws: after an error the link keeps its name. */
+/** Renames the link's end in the container. Never throws: after an error the link keeps its name. */
 export async function renameContainerLink(
   commands: Commands,
   local: LocalAttachment,
@@ -164,7 +167,7 @@ export async function moveIntoContainer(
   ])
 }
 
-/** IPv6 is disabled on new links in a container. Like the engine, we enable it only on links with an IPv6 address. */
+/** Enables IPv6 on a container's link, where it is disabled by default. Like the engine, we do so only for links with an IPv6 address. */
 async function enableIpv6(commands: Commands, sandbox: string, name: string): Promise<void> {
   const setting = `net/ipv6/conf/${name}/disable_ipv6=0`
   succeed(await runIn(commands, sandbox, ['sysctl', '-qw', setting]), "cannot enable IPv6 on a container's link")

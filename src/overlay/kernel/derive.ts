@@ -40,7 +40,7 @@ import type { Placement } from './container-link.ts'
 import { type BridgePort, isIpv6, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
 import { carriesIpv6, overlayMtu } from './mtu.ts'
 
-/** State on which the entries of many records depend. */
+/** The settings and cluster-wide facts that are needed, besides a record itself, to derive the record's kernel entries. */
 export interface Surroundings {
   readonly config: DataPlaneConfig
   readonly ipv6: boolean
@@ -261,7 +261,10 @@ function encryptedGatewayRoutes(
     ])
 }
 
-/** Virtual addresses resolve to the gateway's MAC. So their packets reach the rules that translate them to a task's address. */
+/**
+ * Neighbour entries for a service's virtual addresses. They resolve to the gateway's MAC, so that packets to them reach the rules that
+ * translate them to a task's address.
+ */
 export function deriveService(service: OverlayService, around: Surroundings): readonly KernelEntry[] {
   const network = around.networks.get(service.networkId)
   if (!around.self || !network || network.ingress) return []
@@ -314,7 +317,7 @@ export function placementOf(local: LocalAttachment, around: Surroundings): Place
   }
 }
 
-/** `undefined`: the network is unknown. */
+/** The name of the bridge to which a container's link belongs; `undefined` if the container's network is unknown. */
 export function bridgeOfLocal(
   { networkId }: Pick<LocalAttachment, 'networkId'>,
   { networks, self }: Pick<Surroundings, 'networks' | 'self'>,

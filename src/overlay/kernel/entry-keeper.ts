@@ -27,10 +27,10 @@ export interface EntryKeeperOptions {
   readonly log: Log
 }
 
-/** Number of entries in a step. Other work can run between two steps. */
+/** Long loops pause after this many entries, so that other work can run. */
 const STEP_ENTRIES = 100
 
-/** Without these devices the data plane does not work at all. */
+/** The devices without which the data plane does not work at all. */
 const ESSENTIAL = new Set(['lo', 'up0', GATEWAY_BRIDGE])
 
 export class EntryKeeper {

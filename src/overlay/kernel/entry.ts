@@ -12,7 +12,7 @@ export type LinkMake =
       readonly port: number
       /** Whether the tunnel itself answers ARP requests and neighbour solicitations, from its neighbour entries. */
       readonly proxy: boolean
-      /** Empty: the kernel chooses a MAC. */
+      /** The tunnel's MAC; empty if the kernel chooses one. */
       readonly mac: string
     }
   /** A pair of veth links. One of them is a port of a bridge, and the engine moves the other one, `peer`, into a container. */
@@ -29,13 +29,13 @@ export type KernelEntry =
   | {
       readonly kind: 'device'
       readonly device: string
-      /** 0: the MTU stays as it is. */
+      /** The link's MTU; 0 leaves the MTU as it is. */
       readonly mtu: number
       readonly master: string
       readonly port: BridgePort | undefined
       readonly up: boolean
     }
-  /** `address` is in CIDR notation. */
+  /** An IP address of a link, in CIDR notation. */
   | { readonly kind: 'address'; readonly device: string; readonly address: string }
   /** Address to which a tunnel sends the packets for `mac`. `port` 0: the tunnel's own port. */
   | {
@@ -48,7 +48,7 @@ export type KernelEntry =
   /** Says which port of a bridge leads to a MAC. */
   | { readonly kind: 'bridge-fdb'; readonly bridge: string; readonly mac: string; readonly device: string }
   | { readonly kind: 'neighbour'; readonly device: string; readonly address: string; readonly mac: string }
-  /** If `via` and `device` are empty, the route makes its destination unreachable. */
+  /** A route. If `via` and `device` are empty, the route makes its destination unreachable. */
   | {
       readonly kind: 'route'
       readonly family: 4 | 6

@@ -4,7 +4,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { Commands } from './commands.ts'
 import type { CommandResult } from './launcher.ts'
 
-/** Never rejects. */
+/** Runs a program with this standard input, and returns its exit status and output. Never rejects. */
 export type Command = (argv: readonly string[], input?: string) => Promise<CommandResult>
 
 const NOT_STARTED = 127

@@ -4,7 +4,10 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 
-/** Only this much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
+/**
+ * The buffer for reading a file. Its size limits how much is read, since a router may have a million routes. Audits find changes in the
+ * rest.
+ */
 const buffer = Buffer.alloc(256 * 1024)
 /** Size of one read. It is small because, for a file in /proc/sys, the kernel allocates and clears as much memory as a read asks for. */
 const READ_BYTES = 2048
@@ -50,7 +53,7 @@ function settingOf(name: string): string {
   return textOf(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
 }
 
-/** Empty: the file cannot be read. */
+/** Returns the start of a file's content; empty if the file cannot be read. */
 function textOf(path: string): string {
   let file: number | undefined
   try {

@@ -85,7 +85,7 @@ export class KernelDataPlane {
   readonly #mutex = new Mutex()
   #thoroughAtMs = 0
   #auditedAtMs = Number.NEGATIVE_INFINITY
-  /** Result of `hostSigns` after the last audit. */
+  /** The result of `hostSigns` after the last audit, to detect later changes of the host's network. */
   #hostSigns: string | undefined
   #survey = hostSurvey('')
   /** The node's address, set once it has been seen on a link of the host. */
@@ -160,7 +160,7 @@ export class KernelDataPlane {
     return new Set(status === 0 ? namesOfLinks(stdout) : [])
   }
 
-  /** Rises with each change of the host's nftables. */
+  /** A counter that rises with each change of the host's nftables. */
   get hostRuleChanges(): number {
     return this.#watcher.hostEvents
   }
@@ -268,7 +268,7 @@ export class KernelDataPlane {
     return renumberContainerLink(this.#commands, local, move, this.#log)
   }
 
-  /** Does nothing if the attachment does not exist. */
+  /** Removes a container's link and its rules. Does nothing if the attachment does not exist. */
   detach(endpointId: string): Promise<void> {
     return this.#mutex.run(async () => {
       await this.#entries.perform(this.#desired.detach(endpointId), () =>
@@ -309,7 +309,7 @@ export class KernelDataPlane {
   async traffic(taskId: string): Promise<Traffic> {
     this.#calmAudits = 0
     const counted = await this.#mutex.run(() => this.#rules.count(this.#state, taskId, this.#locals))
-    // not in `#mutex`, so that changes do not have to wait while many tasks stop
+    // Read the traffic outside `#mutex`, so that changes do not have to wait while many tasks stop.
     return this.#rules.traffic(counted)
   }
 
@@ -340,7 +340,7 @@ export class KernelDataPlane {
     return repair.found()
   }
 
-  /** Ends this object's work. All links and rules stay in the kernel. */
+  /** Stops watching and repairing the kernel. All links and rules stay in the kernel. */
   async close(): Promise<void> {
     this.#closed = true
     this.#watcher.close()

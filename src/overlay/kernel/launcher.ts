@@ -18,14 +18,14 @@ export interface CommandResult {
 export interface LauncherOptions {
   /** Path of the network namespace; empty: this process's own. */
   readonly namespacePath: string
-  /** A program that takes longer is killed. */
+  /** The time limit for a program, after which it is killed. */
   readonly timeoutMs: number
   readonly clock: Clock
 }
 
 /** Limit of idle shells. An audit runs about this many programs at once, and an idle shell needs about 100 KiB. */
 const WAITING_MAX = 4
-/** Longer commands are started directly, which is faster for them: some shells read their input byte by byte. */
+/** A command above this length is started without a shell, which is then faster: some shells read their input byte by byte. */
 const COMMAND_LENGTH_MAX = 16 * 1024
 /** Exit statuses of a shell for a program that it cannot execute or find. */
 const NOT_STARTED: ReadonlySet<number> = new Set([126, 127])
@@ -85,7 +85,7 @@ class Shell {
 
   static start(namespacePath: string, namespace: number): Shell | undefined {
     const [program = '', ...args] = namespacePath === '' ? ['sh'] : ['nsenter', `--net=${namespacePath}`, 'sh']
-    // with a process group of its own, so that `kill` reaches the running program too
+    // The shell gets a process group of its own, so that `kill` reaches the running program too.
     const child = spawn(program, args, { detached: true })
     child.on('error', () => {}) // the child then has no pid
     return child.pid === undefined ? undefined : new Shell(child, child.pid, namespace)
@@ -105,7 +105,7 @@ class Shell {
     return stdin.writable && stdout.readable && stderr.readable
   }
 
-  /** The status is -1 if the shell has ended. */
+  /** Runs a command line in the shell. The result's status is -1 if the shell has ended. */
   async run(command: string): Promise<CommandResult> {
     const { stdin, stdout, stderr } = this.#child
     const mark = this.#mark

@@ -7,7 +7,7 @@ import { type Commands, succeed } from './commands.ts'
 export class DataPlaneNamespace {
   readonly #commands: Commands
   readonly #name: string
-  /** An open file keeps the namespace and its links alive, even if somebody deletes its name. */
+  /** The namespace's open file. It keeps the namespace and its links alive, even if somebody deletes the namespace's name. */
   #handle: FileHandle | undefined
 
   constructor(commands: Commands, name: string) {

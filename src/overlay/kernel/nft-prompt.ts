@@ -7,11 +7,11 @@ import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import type { CommandResult, LauncherOptions } from './launcher.ts'
 
-/** Longer scripts go to a new `nft` process, which is faster for them: the interactive nft reads its input byte by byte. */
+/** A script above this length goes to a new `nft` process, which is then faster: the interactive nft reads its input byte by byte. */
 const SCRIPT_LENGTH_MAX = 8 * 1024
 /** nft keeps each line in its history, so the process is replaced after this much input. */
 const INPUT_LENGTH_MAX = 256 * 1024
-/** A whole command, without comments and without characters that a line editor interprets. */
+/** Matches a complete nft command that has no comments, and no characters that a line editor interprets. */
 const PLAIN_COMMAND = /^(?:add|delete|flush) [\w .,:;/@"{}[\]!=&|*-]+$/
 /**
  * nft does not confirm a change. So this invalid command follows each change, and nft's error message about it marks the end. The error
@@ -87,7 +87,7 @@ class NftProcess {
   static start(namespacePath: string, namespace: number): NftProcess | undefined {
     const child = spawn('nsenter', [`--net=${namespacePath}`, 'nft', '--interactive'], {
       stdio: ['pipe', 'ignore', 'pipe'],
-      // so that nft neither writes root's history nor reads anybody's key bindings
+      // This environment keeps nft from writing root's command history, and from reading anybody's key bindings.
       env: { PATH: process.env.PATH, HOME: '/dev/null', INPUTRC: '/dev/null', TERM: 'dumb' },
     })
     child.on('error', () => {}) // the child then has no pid

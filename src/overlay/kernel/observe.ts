@@ -156,12 +156,15 @@ function linkEntries(raw: RawLink): readonly KernelEntry[] {
   return make ? [{ kind: 'link', device: raw.ifname, make }, device] : [device]
 }
 
-/** The data plane does not set the MTUs of the loopback device and of the link to the host. */
+/** Whether the data plane leaves this link's MTU alone. That holds for the loopback device and for the link to the host. */
 function keepsMtu({ ifname, linkinfo }: RawLink): boolean {
   return ifname === 'lo' || (linkinfo?.info_kind === 'veth' && !ifname.startsWith(BRIDGE_PORT_PREFIX))
 }
 
-/** `undefined` for links that DesiredKernel does not create: the loopback device and the link to the host. */
+/**
+ * The properties with which a link was created; `undefined` for the loopback device and the link to the host, which DesiredKernel does not
+ * create.
+ */
 function linkMake({ ifname, address = '', linkinfo }: RawLink): LinkMake | undefined {
   const data = linkinfo?.info_data
   switch (linkinfo?.info_kind ?? '') {
@@ -216,7 +219,7 @@ function routeEntries(raw: RawRoute, family: 4 | 6): readonly KernelEntry[] {
   return [{ kind: 'route', family, table: number, destination: dst, via, device }]
 }
 
-/** Rules without a mark are the kernel's own, and are left out. */
+/** Turns a routing rule into an entry. Rules without a mark are the kernel's own, and are left out. */
 function ruleEntries({ priority, fwmark, fwmask, table }: RawRule, family: 4 | 6): readonly KernelEntry[] {
   if (fwmark === undefined) return []
   const mask = fwmask === undefined ? 0xffffffff : Number(fwmask)

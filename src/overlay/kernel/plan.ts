@@ -40,7 +40,7 @@ export interface Plan {
   readonly remakes: boolean
 }
 
-/** Number of entries in a step. Other work can run between two steps. */
+/** Long loops pause after this many entries, so that other work can run. */
 const STEP_ENTRIES = 100
 
 export function plan(desired: EntryMap, observed: EntryMap, namespace: string): Plan {

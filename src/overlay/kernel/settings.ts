@@ -8,7 +8,10 @@ import type { HostSurvey } from './host-survey.ts'
 
 type Settings = Readonly<Record<string, string>>
 
-/** Set before the data plane's devices are created, since `default` applies only to devices that are created later. */
+/**
+ * Basic settings of the data plane's namespace. They are set before its devices are created, since `default` applies only to devices that
+ * are created later.
+ */
 const INNER_BASE: Settings = {
   'net.ipv4.conf.all.rp_filter': '0',
   'net.ipv4.conf.default.rp_filter': '0',
@@ -47,8 +50,9 @@ const HALF_CLOSED_SECONDS = '3600'
 const HALF_CLOSED_KERNEL_SECONDS = '60'
 
 /**
- * Without `be_liberal`, packets outside a connection's TCP window would not be translated, and the peer would
- * reset the connection. Closed connections are deleted early, since all containers share one conntrack table.
+ * conntrack's settings in the data plane's namespace. Without `be_liberal`, packets outside a connection's TCP window would not be
+ * translated, and the peer would reset the connection. Closed connections are deleted early, since all containers share one conntrack
+ * table.
  */
 const INNER_CONNECTIONS: Settings = {
   'net.netfilter.nf_conntrack_tcp_be_liberal': '1',
@@ -62,7 +66,7 @@ type Namespace = 'host' | 'dataPlane'
 
 const HOST_FORWARDING_V4 = 'net.ipv4.ip_forward'
 const HOST_FORWARDING_V6 = 'net.ipv6.conf.all.forwarding'
-/** This setting is missing if the kernel has no IPv6. */
+/** The setting that disables IPv6 on all links. It is missing if the kernel has no IPv6. */
 const IPV6_OFF = 'net.ipv6.conf.all.disable_ipv6'
 
 const INNER_FORWARDING: Settings = {
@@ -134,7 +138,7 @@ export class KernelSettings {
     return this.#set('dataPlane', { ...Object.fromEntries(bridge), ...INNER_FORWARDING })
   }
 
-  /** The families for which `host` will enable forwarding. */
+  /** The IP families that the host does not forward yet. The method `host` will enable forwarding for them. */
   get hostUnforwarded(): readonly IpFamily[] {
     const isOff = (name: string): boolean => this.#seen.host.get(name) === '0'
     return [

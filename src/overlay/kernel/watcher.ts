@@ -63,7 +63,7 @@ export function restartDelayMs(failures: number): number {
 
 export interface WatcherOptions {
   readonly namespacePath: string
-  /** Empty: this process's own namespace. */
+  /** Path of the host's network namespace; empty: this process's own. */
   readonly hostNamespacePath: string
   /** Name of the data plane's table (family `inet`) in the host's namespace. */
   readonly hostTable: string
@@ -98,7 +98,7 @@ const SETTLE_MS = 30
  */
 const FIREWALL_SETTLE_MS = 1000
 const RESTART_MS = { first: 2000, max: 300_000 }
-/** A monitor that ends sooner after its start counts as failed. */
+/** A monitor process that ends within this time after its start counts as failed. */
 const LIFE_MIN_MS = 10_000
 const REASON_LENGTH = 500
 const READY_TRIES = 10
@@ -158,7 +158,7 @@ export class Watcher {
     await this.#calibrate()
   }
 
-  /** Rises with each change of the host's nftables. */
+  /** A counter that rises with each change of the host's nftables. */
   get hostEvents(): number {
     return this.#hostEvents
   }
@@ -273,7 +273,7 @@ export class Watcher {
       }
       const restart = clock.setTimer(restartDelayMs(failures), () => {
         this.#watch(what, namespacePath, command, line)
-        // checks for damage, since events before the restart were missed
+        // Have the kernel checked for damage, since events were missed while the monitor was down.
         this.#noteLoss()
       })
       this.#restarts.set(what, restart)

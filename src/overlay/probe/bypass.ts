@@ -15,7 +15,7 @@ export class Bypass {
     this.#records = records
   }
 
-  /** The desired state with this node's doubts. It is a live view, not a copy. */
+  /** The desired state, with `doubt` set on the end points that this node avoids. It is a live view, not a copy. */
   get state(): DesiredState {
     return { ...this.#records(), endpoints: this.#endpoints }
   }

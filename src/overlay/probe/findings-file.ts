@@ -7,7 +7,7 @@ import { type Findings, NO_FINDINGS } from './path-watch.ts'
 
 const FORMAT = 1
 
-/** Never rejects. */
+/** Reads the saved findings; there are none if the file is missing or damaged. Never rejects. */
 export async function readFindings(path: string): Promise<Findings> {
   try {
     const { format, paths, deadTasks } = JSON.parse(await readFile(path, 'utf8')) as Findings & { format: unknown }

@@ -22,7 +22,7 @@ import { type Channel, type Findings, PathWatch } from './path-watch.ts'
 
 export interface PathKeeperOptions {
   readonly stateDirectory: string
-  /** The desired state as the leader sent it, without this node's doubts. */
+  /** The desired state as the leader sent it, without this node's marks on the end points that it avoids. */
   readonly records: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
   /** Called with the keys of the end points that have changed in `state`. `report` may have changed too. */
@@ -66,7 +66,7 @@ export class PathKeeper {
     })
   }
 
-  /** The leader's records, with this node's doubts added to the end points. */
+  /** The leader's records, with the field `doubt` set on the end points that this node avoids. */
   get state(): DesiredState {
     return this.#bypass.state
   }
@@ -139,7 +139,7 @@ export class PathKeeper {
     this.#socket = { name, udp }
   }
 
-  /** A datagram that cannot be sent counts as lost. */
+  /** Sends a datagram to a peer. If it cannot be sent, it is dropped silently, so that a probe counts as lost. */
   #send({ number }: Peer, channel: Channel, datagram: Buffer): void {
     if (!this.#addresses.has(number) && this.#config) {
       const gateway = gatewayNetwork(this.#options.records().networks.values())

@@ -44,7 +44,7 @@ export function encodeNotice(notice: Omit<Notice, 'kind'>): Buffer {
   return Buffer.concat([Buffer.of(NOTICE), Buffer.from(JSON.stringify(notice))])
 }
 
-/** Never throws; `undefined`: the datagram is malformed, or of a later version. */
+/** Parses an echoed probe or a notice; `undefined` if the datagram is malformed, or of a later version. Never throws. */
 export function parseDatagram(datagram: Buffer): Echo | Notice | undefined {
   if (datagram[0] === NOTICE) return parseNotice(datagram.toString('utf8', 1))
   if (datagram[0] !== PROBE || datagram.length < PROBE_BYTES) return undefined

@@ -54,7 +54,7 @@ const ROUND_MS = 2_000
 /** Time between two steps while probes or notices are pending. An answer that arrives later than this is credited to the next probe. */
 const STEP_MS = 500
 const PEERS_PER_ROUND = 10
-/** Each step probes at most this many paths that are in doubt, and spreads news to at most this many peers. */
+/** Each step probes at most this many paths from `#inDoubt`, and sends notices to at most this many peers. */
 const PER_STEP = 32
 /**
  * When a path has failed this many probes in a row, other nodes are asked to probe that peer too. In a large cluster, their regular rounds
@@ -84,7 +84,10 @@ export class PathWatch {
   #noticeTurn: number
   /** Paths whose full-sized probe packet has not come back yet. The value is the size of the largest smaller packet that has come back. */
   readonly #open = new Map<Watched, number>()
-  /** This set and `#broken` are used as queues, in insertion order. */
+  /**
+   * The paths to probe again at the next step, to confirm a change of their state. This set and `#broken` are used as queues, in insertion
+   * order.
+   */
   readonly #inDoubt = new Set<Watched>()
   readonly #broken = new Set<Watched>()
   readonly #deadOfPeers = new Map<string, readonly string[]>()

@@ -36,7 +36,10 @@ async function lackOf(address: string): Promise<Pick<ProbeAnswer, 'lacksAddress'
   return { lacksAddress: { address, others: usable.slice(0, NAMED_ADDRESSES).map((one) => one.address) } }
 }
 
-/** Returns no results if the process fails, for example because the container has ended and its namespace is gone. */
+/**
+ * Runs the probes of one network namespace in a child process. Returns no results if the process fails, for example because the container
+ * has ended and its namespace is gone.
+ */
 function runIn(
   program: string,
   { namespace, targets }: ProbeSpace,

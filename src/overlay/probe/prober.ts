@@ -8,7 +8,10 @@ import { errorCode } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ProbeTarget } from './probe-plan.ts'
 
-/** Must be less than 1 s: after 1 s the kernel repeats a lost SYN packet, and the loss would not be noticed. */
+/**
+ * The timeout of one connection attempt. It must be less than 1 s: after 1 s the kernel repeats a lost SYN packet, and the loss would not
+ * be noticed.
+ */
 const ANSWER_WITHIN_MS = 900
 const BETWEEN_MS = 20
 /** After this number of connection attempts without any answer, a target gets no further ones. */
@@ -59,7 +62,7 @@ async function probeOne(target: ProbeTarget, clock: Clock): Promise<ProbeResult>
   }
 }
 
-/** From best to worst. A target gets the best state of all attempts. */
+/** The states of a probe, from best to worst. A target gets the best state of all attempts. */
 const RANK: readonly ProbeState[] = ['open', 'refused', 'unreachable', 'silent']
 
 function connectOnce(host: string, port: number, clock: Clock): Promise<ProbeState> {

@@ -238,7 +238,7 @@ export class Holder {
   #watchTimer: Timer | undefined
 }
 
-/** Exported for its test. */
+/** Channel to a server that this holder has started. It is exported for its test. */
 export function childChannel(child: ChildProcess): Channel {
   return {
     send: (message, handle, sent) => {

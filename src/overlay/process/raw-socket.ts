@@ -11,7 +11,7 @@ import { CodedError } from '../../lib/errors.ts'
 export type SocketSpec =
   | { readonly kind: 'unix'; readonly name: string; readonly path: string }
   | { readonly kind: 'tcp'; readonly name: string; readonly host: string; readonly port: number }
-  /** Opened with SO_REUSEADDR, so that one socket can use the port on one address, and another on all addresses. */
+  /** A UDP socket. It is opened with SO_REUSEADDR, so that one socket can use the port on one address, and another on all addresses. */
   | { readonly kind: 'udp'; readonly name: string; readonly host: string; readonly port: number }
   /** A listening unix socket that this process inherited, for example from systemd. */
   | { readonly kind: 'fd'; readonly name: string; readonly fd: number }

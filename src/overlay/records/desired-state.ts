@@ -26,9 +26,9 @@ export interface Self {
 
 export interface DesiredChange {
   readonly self: Self | undefined
-  /** Rises with each change that swarmd sends; swarmd-net acknowledges a change by this number. */
+  /** The number of this change. It rises with each change that swarmd sends, and swarmd-net acknowledges a change by this number. */
   readonly revision: number
-  /** True: `set` is the whole state, so all other records are removed. */
+  /** If true, `set` is the whole state, so all other records are removed. */
   readonly complete: boolean
   readonly set: readonly DataPlaneRecord[]
   readonly removed: readonly DataPlaneKey[]
@@ -37,13 +37,13 @@ export interface DesiredChange {
 export interface DesiredState {
   readonly self: Self | undefined
   readonly revision: number
-  /** By node id. */
+  /** The nodes that this node knows, including itself, by node id. */
   readonly peers: ReadonlyMap<string, Peer>
-  /** By id. */
+  /** The overlay networks, by id. */
   readonly networks: ReadonlyMap<string, OverlayNetwork>
-  /** By `taskId/networkId`. */
+  /** The end points of tasks, by `taskId/networkId`. */
   readonly endpoints: ReadonlyMap<string, OverlayEndpoint>
-  /** By `serviceId/networkId`. */
+  /** One record for each service on each of its networks, by `serviceId/networkId`. */
   readonly services: ReadonlyMap<string, OverlayService>
 }
 
@@ -59,7 +59,7 @@ export interface HostModePort {
 
 /** A container's attachment to a network on this node. It exists from the engine's Join call until its Leave call. */
 export interface LocalAttachment {
-  /** Ids that the engine has given: 64 hexadecimal digits each. */
+  /** The engine's ids of the end point and of its network, with 64 hexadecimal digits each. */
   readonly endpointId: string
   readonly engineNetworkId: string
   /** Id of the cluster's network, or EGRESS_NETWORK_ID. */
@@ -99,7 +99,7 @@ export class DesiredStore {
   readonly #endpoints = new Map<string, OverlayEndpoint>()
   readonly #services = new Map<string, OverlayService>()
 
-  /** A live view, not a copy: `apply` changes it. */
+  /** The current state. It is a live view, not a copy: `apply` changes its maps. */
   get state(): DesiredState {
     return {
       self: this.#self,

@@ -52,7 +52,7 @@ interface Host {
 
 type Outcome = 'passes' | 'dropped' | 'returns'
 
-/** Never rejects. */
+/** Returns a problem for each of the administrator's forward chains that drops the data plane's packets. Never rejects. */
 export async function forwardProblems(command: Command, host: Host): Promise<readonly DataPlaneProblem[]> {
   const { hostLink, address } = host
   const chains = (await listed(command, 'chains')).flatMap(({ chain }) => (chain && isOwners(chain) ? [chain] : []))

@@ -26,7 +26,7 @@ async function listedByIp<T>(args: readonly string[], command: Command | undefin
 }
 
 interface Route {
-  /** Such as `blackhole`; absent for unicast routes. */
+  /** The route's type, such as `blackhole`; absent for unicast routes. */
   readonly type?: string
   readonly dst?: string
   readonly dev?: string

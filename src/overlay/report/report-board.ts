@@ -3,7 +3,7 @@
 import type { DataPlaneReport } from '../../api/data-plane.ts'
 
 export interface Posted {
-  /** Rises with each change. */
+  /** A counter that rises with each change of the report. */
   readonly serial: number
   readonly report: DataPlaneReport
 }
@@ -21,7 +21,7 @@ export class ReportBoard {
     return this.#posted
   }
 
-  /** Ignores a report that equals the last one. */
+  /** Stores a new report, and wakes the callers that wait for one. A report that equals the last one is ignored. */
   post(report: DataPlaneReport): void {
     const text = JSON.stringify(report)
     if (text === this.#text) return

@@ -6,7 +6,7 @@ import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { ISOLATED_COUNTER, MASQUERADED_COUNTER, SPOOFED_COUNTER } from '../rules/data-plane-tables.ts'
 import { GUARDED_COUNTER, HOST_MASQUERADED_COUNTER } from '../rules/host-table.ts'
 
-/** All counters restart at 0 when the nftables tables are loaded again. */
+/** The counters of the data plane's nftables rules. All of them restart at 0 when the tables are loaded again. */
 export interface KernelCounters {
   /** Connections whose container sees an address of the data plane as the source, instead of the client's address. */
   readonly masquerades: number

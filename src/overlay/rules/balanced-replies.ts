@@ -1,7 +1,8 @@
 // A connection to a virtual address is translated to a task's address, so the task's replies must be translated back. But the replies
 // arrive on the bridge, where conntrack does not see them. (The module br_netfilter would change that, but slow down all connections
-// between containers.) So this node notes each connection that it translates. Rules take the replies to noted connections off the bridge
-// and pass them to the node's IP stack, where conntrack translates them. All other packets stay on the bridge, untracked.
+// between containers.) So this node notes each connection that it translates in an nftables set. Rules take the replies to noted
+// connections off the bridge and pass them to the node's IP stack, where conntrack translates them. All other packets stay on the bridge,
+// untracked.
 
 import { type IpFamily, shortAddress } from '../../lib/ip/cidr.ts'
 import { DATA_PLANE_TABLE } from '../records/data-plane-config.ts'
@@ -27,9 +28,15 @@ const PASSING_MARK = 0x40000
  * timeout.
  */
 const LASTING = '5d'
-/** The rules treat a connection as established if its remaining conntrack timeout is longer than this. Other connections have less. */
+/**
+ * The rules treat a connection as established if its remaining conntrack timeout is longer than this. conntrack gives other connections a
+ * shorter timeout.
+ */
 const LASTS_LONGER_THAN = '10m'
-/** The same threshold for TCP. It is lower because conntrack cuts the timeout to 5 minutes while data or a FIN is unacknowledged. */
+/**
+ * Like LASTS_LONGER_THAN, but for TCP connections. It is lower because conntrack cuts the timeout to 5 minutes while data or a FIN is
+ * unacknowledged.
+ */
 const TCP_LASTS_LONGER_THAN = '4m'
 /**
  * How long UDP flows and opening or closed TCP connections stay in the set of noted connections after the client's last packet. This must

@@ -16,7 +16,7 @@ export type TableName = 'host' | 'dataPlane' | 'bridge' | 'balanced'
 export interface SetElement {
   readonly table: TableName
   readonly set: string
-  /** In nft's syntax: `"br4097" . 10.0.1.2`. */
+  /** The element's key in nft's syntax, such as `"br4097" . 10.0.1.2`. */
   readonly key: string
   /** Value in a map; empty in a set. */
   readonly value: string
@@ -34,7 +34,7 @@ export interface NumberRange {
 }
 
 export interface Fragment {
-  /** Rules of chains in the data plane's inet table, by the chain's name. */
+  /** The rules of each chain in the data plane's inet table, by the chain's name. */
   readonly chains: ReadonlyMap<string, string>
   /** Rules of chains in the data plane's bridge table, by the chain's name. */
   readonly bridgeChains: ReadonlyMap<string, string>

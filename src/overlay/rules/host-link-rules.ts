@@ -4,7 +4,10 @@ import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 export interface HostLinks {
-  /** Containers on cluster networks reach containers on these bridges only through published ports. `docker0` is always protected. */
+  /**
+   * Names of the engine's bridges. Containers on cluster networks reach containers on these bridges only through published ports. The same
+   * always holds for `docker0`.
+   */
   readonly engineBridges: readonly string[]
   /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
   readonly gatewayBridgeAddress: string

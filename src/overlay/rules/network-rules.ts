@@ -13,7 +13,7 @@ import {
 import { GATEWAY_MACS } from './balanced-replies.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
-/** A single fragment for all networks, since their subnets go into one set, where ranges must not overlap. */
+/** Returns one fragment for all networks, since their subnets go into one set, where ranges must not overlap. */
 export function networksFragment(config: DataPlaneConfig, networks: Iterable<OverlayNetwork>): Fragment {
   const all = [...networks]
   const elements: SetElement[] = []
@@ -33,7 +33,7 @@ export function networksFragment(config: DataPlaneConfig, networks: Iterable<Ove
   return elementFragment(elements)
 }
 
-/** nft refuses overlapping ranges, so subnets within another one are left out. */
+/** Returns a set element for each subnet. nft refuses overlapping ranges, so subnets within another one are left out. */
 function subnetElements(table: 'host' | 'dataPlane', cidrs: readonly Cidr[]): readonly SetElement[] {
   const sorted = [...cidrs].sort(
     (a, b) => a.family - b.family || Number(a.base > b.base) - Number(a.base < b.base) || a.prefix - b.prefix,

@@ -27,7 +27,7 @@ export interface RuleSetOptions {
   readonly config: DataPlaneConfig
   /** TCP ports that containers may not reach on any node. */
   readonly controlPorts: readonly number[]
-  /** Initial value, see `setServedPorts`. */
+  /** The published ports that this node serves until `setServedPorts` is called. */
   readonly servedPorts?: ServedPorts | undefined
 }
 

@@ -127,7 +127,7 @@ const LASTING_STATES: ReadonlySet<string> = new Set(['SYN_SENT', 'ESTABLISHED'])
 
 interface Flow {
   readonly protocol: 'tcp' | 'udp'
-  /** Empty for UDP. */
+  /** The state of a TCP connection, such as ESTABLISHED; empty for UDP. */
   readonly state: string
   /** The original destination and its port. */
   readonly to: string

@@ -2,11 +2,11 @@
 // nodes communicate only with keys of the same generation, so the order in which announcements arrive does not matter.
 
 export interface Announcement {
-  /** Starts at 1. When one node announces a higher generation, all others create a key of that generation, too. */
+  /** The key's generation, starting at 1. When one node announces a higher generation, all others create a key of that generation, too. */
   readonly generation: number
   /** UDP port of the device that uses the key. */
   readonly port: number
-  /** 32 bytes in base64. */
+  /** The public key: 32 bytes in base64. */
   readonly publicKey: string
 }
 
@@ -16,7 +16,7 @@ export function formatAnnouncement({ generation, port, publicKey }: Announcement
   return `${generation}:${port}:${publicKey}`
 }
 
-/** `undefined`: the format is unknown to this version, and the key must be ignored. */
+/** Parses an announced key; `undefined` if this version does not know the format, so that the key must be ignored. */
 export function parseAnnouncement(text: string): Announcement | undefined {
   const match = /^(\d{1,10}):(\d{1,5}):([A-Za-z0-9+/]{43}=)$/.exec(text)
   if (!match) return undefined
@@ -30,7 +30,7 @@ export function parseAnnouncement(text: string): Announcement | undefined {
   return valid ? announcement : undefined
 }
 
-/** Sorted by generation, newest first. */
+/** Parses a node's announced keys, and sorts them by generation, newest first. */
 export function parseAnnouncements(texts: readonly string[]): readonly Announcement[] {
   return texts
     .map(parseAnnouncement)

@@ -5,10 +5,10 @@ import type { DeviceChange, ObservedDevice } from './plan.ts'
 export interface TunnelDriver {
   /** Resolves when the device exists and answers `observe`. An existing device with this name is removed first. */
   create(name: string, mtu: number): Promise<void>
-  /** `undefined`: the device does not exist or does not answer. */
+  /** Reads the device's configuration; `undefined` if the device does not exist or does not answer. */
   observe(name: string): Promise<ObservedDevice | undefined>
   /** @throws {CodedError} WIREGUARD_REFUSED, WIREGUARD_SILENT */
   configure(name: string, changes: readonly DeviceChange[]): Promise<void>
-  /** Does nothing if the device does not exist. */
+  /** Removes the device. Does nothing if it does not exist. */
   remove(name: string): Promise<void>
 }

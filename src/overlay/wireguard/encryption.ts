@@ -156,7 +156,7 @@ export class Encryption {
     })
   }
 
-  /** Ends only this object's work; WireGuard devices and wireguard-go keep running. */
+  /** Stops repairing the tunnels and rotating keys. WireGuard devices and wireguard-go keep running. */
   async close(): Promise<void> {
     this.#closed = true
     this.#timer?.cancel()
@@ -287,7 +287,10 @@ export class Encryption {
     done.push(...changes.map(({ kind }) => `${device.name}: ${kind}`))
   }
 
-  /** Uses loose reverse path filtering: during a rotation, requests and replies may use different devices. */
+  /**
+   * Disables IPv6 on a new device, and sets loose reverse path filtering: during a key rotation, requests and replies may use different
+   * devices.
+   */
   async #adjust(name: string): Promise<void> {
     const settings = `echo 1 >/proc/sys/net/ipv6/conf/${name}/disable_ipv6; echo 2 >/proc/sys/net/ipv4/conf/${name}/rp_filter`
     await this.#command(['sh', '-c', settings])
@@ -378,7 +381,10 @@ function subnetOf(self: Self | undefined): string {
   return halvesOf(completeRanges(self?.ranges)).wireguard
 }
 
-/** A node without encrypted networks still needs tunnels if it forwards published ports to tasks on encrypted networks. */
+/**
+ * Whether this node needs WireGuard tunnels. A node without encrypted networks still needs them if it forwards published ports to tasks on
+ * encrypted networks.
+ */
 function isNeeded(state: DesiredState): boolean {
   for (const network of state.networks.values()) if (network.encrypted) return true
   for (const endpoint of state.endpoints.values()) if (endpoint.encrypted) return true

@@ -33,7 +33,7 @@ export async function readKeys(path: string, clock: Clock, log: Log): Promise<re
   return []
 }
 
-/** Syncs the file to disk, since a key that other nodes know must survive a power loss. */
+/** Stores the keys, and syncs the file to disk, since a key that other nodes know must survive a power loss. */
 export async function writeKeys(path: string, keys: readonly OwnKey[]): Promise<void> {
   await makeFolderDurably(dirname(path), 0o700)
   await writeFileDurably(path, `${JSON.stringify(keys)}\n`, 0o600)

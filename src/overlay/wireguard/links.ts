@@ -18,11 +18,11 @@ export interface ObservedLinks {
 export interface ObservedLink {
   readonly mtu: number
   readonly up: boolean
-  /** In CIDR notation. */
+  /** The link's addresses, in CIDR notation. */
   readonly addresses: readonly string[]
 }
 
-/** Nodes on one machine have separate blackhole routes, which differ in their metric. */
+/** The metric of this node's blackhole routes. It distinguishes them from those of other nodes on the same machine. */
 const blackholeMetric = (instance: number) => 50_000 + instance
 
 export async function observeLinks(

@@ -16,11 +16,11 @@ export interface OwnKey {
 }
 
 export interface TunnelPeer {
-  /** `address:port`. */
+  /** Where the peer's WireGuard device listens, as `address:port`. */
   readonly endpoint: string
   /** The peer's WireGuard address, in CIDR notation. */
   readonly allowedIp: string
-  /** 0: no keepalive packets. */
+  /** The interval of keepalive packets; 0 if none are sent. */
   readonly keepaliveSeconds: number
 }
 
@@ -37,7 +37,7 @@ export interface TunnelDevice {
 export interface Tunnels {
   /** This node's WireGuard address. During a rotation both devices have it. */
   readonly address: string
-  /** Newest key first. */
+  /** One device for each of this node's keys, beginning with that of the newest key. */
   readonly devices: readonly TunnelDevice[]
   /** For the WireGuard address of each peer: the name of the device that leads to the peer. */
   readonly routes: ReadonlyMap<string, string>
@@ -135,7 +135,7 @@ function tunnelMtu(peers: readonly Pick<Peer, 'mtu'>[]): number {
 
 /** Current configuration of a device. */
 export interface ObservedDevice {
-  /** In base64; empty: the device has no key yet. */
+  /** The device's private key in base64; empty if the device has no key yet. */
   readonly privateKey: string
   readonly port: number
   /** Peers by public key. */

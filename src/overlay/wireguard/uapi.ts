@@ -7,7 +7,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { DeviceChange, ObservedDevice, ObservedPeer } from './plan.ts'
 
 const ANSWER_WITHIN_MS = 3000
-/** Far more than needed: a device with 8,190 peers answers with about 2.4 MB. */
+/** The size limit for an answer. It is far more than needed: a device with 8,190 peers answers with about 2.4 MB. */
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024
 const NO_KEY = '0'.repeat(64)
 

@@ -73,7 +73,7 @@ export class LocalMachine implements WatchedMachine {
     this.#events?.destroy()
   }
 
-  /** Uses a new connection, because an engine that shuts down still answers on old ones. */
+  /** Checks whether the engine answers. It uses a new connection, because an engine that shuts down still answers on old ones. */
   #ping(): Promise<Observation['engine']> {
     return new Promise((resolve) => {
       const request = get({ ...this.#options.engine, path: '/_ping', agent: false }, (response) => {

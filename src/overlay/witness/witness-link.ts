@@ -94,7 +94,7 @@ export class WitnessLink {
     }
   }
 
-  /** Resolves when the connection has ended. */
+  /** Sends the report again and again on this connection. Resolves when the connection has ended. */
   #report(connection: Connection, signal: AbortSignal): Promise<void> {
     const { testimony, clock } = this.#options
     return new Promise((resolve) => {

@@ -25,7 +25,7 @@ export class WitnessPost {
   async begin({ order, credentials, engine, hasLiveRestore }: WitnessCall): Promise<boolean> {
     const { clock, log } = this.#options
     const machine = new LocalMachine({ ...this.#options, engine, hasLiveRestore, containers: order.containers })
-    // Loaded only now, because it is rarely needed and would delay every start.
+    // The WebSocket code is loaded only now, because it is rarely needed and would delay every start of swarmd-net.
     const { WsDialer } = await import('../../lib/net/ws-connection.ts')
     const dialer = new WsDialer({ credentials: () => credentials, clock })
     const witness = new Witness({ order, machine, dialer, clock, log })

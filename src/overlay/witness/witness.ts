@@ -81,7 +81,7 @@ export class Witness {
     return this.#link.isHeard(withinMs)
   }
 
-  /** Call this when swarmd is back. */
+  /** Ends the witness. Call this when swarmd is back. */
   dismiss(): void {
     this.#over.abort()
   }

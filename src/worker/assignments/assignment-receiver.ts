@@ -25,7 +25,7 @@ export interface AssignmentReceiverOptions {
   readonly contact: LeaderContact
   readonly clock: Clock
   readonly log: Log
-  /** false for a manager that is too old to send data plane records */
+  /** Whether the session's manager sends data plane records. An older manager sends none. */
   readonly sendsRecords: () => boolean
   /** Called when the worker knows all of its tasks. */
   readonly onComplete: () => void
@@ -34,8 +34,8 @@ export interface AssignmentReceiverOptions {
 export class AssignmentReceiver {
   readonly #options: AssignmentReceiverOptions
   /**
-   * Records that the leader has answered `hello`, which lets tasks start that need recent contact with a leader. It is called only when the
-   * complete assignments have arrived, because these may say that such a task must not start after all.
+   * Records that the leader has answered `hello`. Tasks that need recent contact with a leader may start after that. So this function is
+   * called only when the complete assignments have arrived, because they may say that such a task must not start.
    */
   #helloAnswered: () => void = () => {}
 
@@ -106,7 +106,10 @@ export class AssignmentReceiver {
     })
   }
 
-  /** Resends all statuses that are newer than the leader's. A new leader may lack even those that its predecessor acknowledged. */
+  /**
+   * Resends each task's status if it is newer than the one that the leader has. A new leader may lack even statuses that the previous
+   * leader has acknowledged.
+   */
   #reportNews(): void {
     const { assignments, tasks, statuses } = this.#options
     for (const task of assignments.tasks()) {

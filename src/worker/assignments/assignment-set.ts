@@ -17,14 +17,14 @@ export type AssignmentsMessage = Extract<ManagerMessage, { kind: 'assignments' }
 export type AssignedObject = Exclude<Assigned, DataPlaneRecord>
 
 export interface AssignmentChange {
-  /** true: the set replaces all earlier assignments */
+  /** If true, the objects in `set` replace all earlier assignments. */
   readonly complete: boolean
   /**
    * The sections of the assignments (see api/resumption.ts) that a complete set replaces when a session is resumed. undefined: a complete
    * set replaces all sections.
    */
   readonly outdated: ReadonlySet<string> | undefined
-  /** sorted by kind and id */
+  /** the new and changed objects, sorted by kind and id */
   readonly set: readonly AssignedObject[]
   readonly removed: readonly AssignedKey[]
   readonly records: { readonly set: readonly DataPlaneRecord[]; readonly removed: readonly DataPlaneKey[] }

@@ -9,7 +9,7 @@ import { belongsTo } from './stranded.ts'
 export interface AttachedContainer {
   readonly id: string
   readonly name: string
-  /** False for a container that is about to run, because it was just created or waits for its restart. */
+  /** Whether the container is stopped. One that was just created, or that waits for its restart, does not count as stopped. */
   readonly isStopped: boolean
 }
 
@@ -19,7 +19,7 @@ interface ConnectedContainer {
   /** `/NAME`, plus `/OTHER/ALIAS` for each other container that refers to this one with `docker run --link` */
   readonly Names: readonly string[] | null
   readonly State: string
-  /** in seconds since 1970 */
+  /** when the container was created, in seconds since 1970 */
   readonly Created: number
   readonly NetworkSettings: {
     readonly Networks: Readonly<
@@ -81,7 +81,7 @@ export function idsByPartName(networks: ReadonlyMap<string, Network>): ReadonlyM
 }
 
 /**
- * Whether an event of the engine may concern a plain container. Resolves when the engine's list of containers shows the change.
+ * Whether an event of the engine may concern a plain container. It resolves only when the engine's list of containers reflects the event.
  * Never throws for a failure of the engine.
  */
 export async function concernsPlainContainer(engine: EngineClient, line: string): Promise<boolean> {

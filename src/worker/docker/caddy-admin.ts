@@ -17,7 +17,7 @@ import { ADMIN_SOCKET, START_CONFIG } from '../proxy/caddy-config.ts'
 const FOLDER = 'proxy'
 const O_PATH = 0o10000000
 const TIMEOUT_MS = 60_000
-/** Only this many characters of an answer are kept, from its end: Caddy's errors name their cause last. */
+/** Only the last MAX_ERROR characters of Caddy's answer are kept, because its errors name their cause last. */
 const MAX_ERROR = 300
 /** This setting for Caddy halves the time that Go's garbage collector takes, and costs about 20 MiB of memory. */
 const FEWER_COLLECTIONS = 'GOGC=200'

@@ -18,7 +18,7 @@ export interface EngineContainer {
   readonly stoppedAtMs: number | undefined
 }
 
-/** By image id: the wall time at which the image was first found unused. Engines do not record this. */
+/** By image id: the wall time at which the image was first found unused. The engine does not record that time. */
 export type UnusedSince = ReadonlyMap<string, number>
 
 export interface CleanUpState {
@@ -33,9 +33,9 @@ export interface CleanUpState {
 }
 
 export interface CleanUpPlan {
-  /** container ids */
+  /** ids of the containers to remove */
   readonly containers: readonly string[]
-  /** sorted: the image that has been unused for the longest time comes first */
+  /** the images to remove, beginning with the one that has been unused for the longest time */
   readonly images: readonly EngineImage[]
   readonly unusedSince: UnusedSince
 }

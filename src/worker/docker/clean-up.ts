@@ -16,7 +16,10 @@ export interface CleanUpOptions {
   /** images of this node's tasks, including ended tasks */
   readonly taskImages: () => readonly string[]
   readonly underPressure: () => boolean
-  /** Stores since when each image has been unused. Without this memory, a node that restarts daily would never find an old image. */
+  /**
+   * Stores on disk since when each image has been unused. Otherwise, on a node that restarts daily, no image would ever get old enough to
+   * be removed.
+   */
   readonly memory: {
     read(): Promise<unknown>
     write(value: unknown): Promise<void>
@@ -51,7 +54,7 @@ export class CleanUp {
     this.#time = new SteadyTime(options.clock)
   }
 
-  /** how many objects were removed since the start of swarmd */
+  /** how many containers and images were removed since the start of swarmd */
   get removed(): CleanUpCounts {
     return { containers: this.#containers, images: this.#images }
   }

@@ -64,27 +64,27 @@ export interface BodyNetworks {
 export const NETWORK_COUNT_LABEL = 'io.swarmctl.networks'
 
 export interface ContainerBodyOptions {
-  /** the spec with expanded templates */
+  /** the task's container spec, with its templates expanded */
   readonly spec: ContainerSpec
   /** environment variables whose values come from secrets, by name; they override the variables of the spec */
   readonly secretVariables?: ReadonlyMap<string, string>
   /** secrets and configs as files on this machine */
   readonly files: readonly FileMount[]
-  /** true: the engine must give the files the container's SELinux label */
+  /** If true, the engine must give `files` the container's SELinux label. */
   readonly needsLabels?: boolean
   /** the engine's default log driver, used if the task names none */
   readonly defaultLogDriver?: string | undefined
-  /** the options for json-file from the engine's configuration */
+  /** the options that the engine's configuration sets for the log driver json-file */
   readonly engineLogOptions?: LogDriverOptions | undefined
   /** replaces the engine's socket in bind mounts; undefined: containers get the engine's own socket */
   readonly dockerSocket: SocketSource | undefined
   /** addresses of this node, for ports that are published on certain addresses only */
   readonly hostAddresses?: readonly NodeAddress[]
-  /** undefined if the task is on no cluster network */
+  /** the container's networks; undefined if the task is on no cluster network */
   readonly networks?: BodyNetworks | undefined
 }
 
-/** The JSON body of the request, typed as loosely as Docker's API. All values come from a typed spec. */
+/** The JSON body of POST /containers/create. A loose type is enough, because all values come from a typed spec. */
 export type ContainerBody = Readonly<Record<string, unknown>>
 
 /** @throws {CodedError} TASK_FAILED if the spec is invalid, so that no engine would accept it */

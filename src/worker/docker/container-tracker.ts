@@ -23,7 +23,7 @@ interface EngineEvent {
 
 interface Known {
   readonly container: ObservedContainer
-  /** number of the inspection or creation that returned this state; later ones have higher numbers */
+  /** sequence number of the request (an inspection or a creation) that returned this state */
   readonly seen: number
 }
 
@@ -62,8 +62,8 @@ export class ContainerTracker {
   #tell: ((containerId: string) => void) | undefined
   #count = 0
   /**
-   * The pending check of whether the engine is shutting down. It begins when another process sends a signal to a container, and is cleared
-   * if the engine turns out to be still running.
+   * The pending check of whether the engine is shutting down. The check begins when another process sends a signal to a container. This
+   * field is cleared if the engine turns out to be still running.
    */
   #signalCheck: Promise<void> | undefined
 
@@ -114,7 +114,7 @@ export class ContainerTracker {
     }
   }
 
-  /** Call this when this process has created a container. Returns the container's state. */
+  /** Records a container that this process has just created, and returns its state. */
   created(taskId: string, containerId: string): ObservedContainer {
     const container: ObservedContainer = {
       taskId,

@@ -106,9 +106,9 @@ export interface DockerExecutorOptions {
   readonly dataPlane?: Pick<DataPlane, 'facts'>
   /** plugins that the engine can use but does not list */
   readonly plugins?: () => Promise<readonly EnginePlugin[]>
-  /** Called with the engine's whole answer each time the node is described. */
+  /** Called with the engine's answer to GET /info each time the node's description is read. */
   readonly onInfo?: ((info: EngineInfo) => void) | undefined
-  /** detects OOM kills; undefined: only the engine's own report is used */
+  /** Finds OOM kills in the kernel's log. If undefined, only the OOM kills that the engine reports are known. */
   readonly memory?: Pick<MemoryWatch, 'killIn'>
   /** ids of tasks that are known to have exited on their own while swarmd was stopped */
   readonly endedTasks?: () => Promise<readonly string[]>
@@ -142,7 +142,10 @@ export class DockerExecutor implements Executor {
    */
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
-  /** Ids of tasks that are only on overlay networks, and so have at most one gateway. They skip `#joinOthers` after their start. */
+  /**
+   * Ids of tasks that are only on overlay networks. Their containers have at most one gateway, so they need no `#joinOthers` after their
+   * start.
+   */
   readonly #withOneGateway = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined
@@ -230,7 +233,7 @@ export class DockerExecutor implements Executor {
       ])
       if (image.kind === 'missing') pullProblem = image.problem
       await this.#pullSteps(resolved, signal)
-      // `signal` no longer aborts the step from here on, because a created container must be recorded.
+      // `#make` does not get `signal`: an aborted request could still create the container, and the worker would not know of it.
       if (image.kind === 'missing') return await this.#make(resolved, spec, held)
       return await this.#make(withImage(resolved, image.name), { ...spec, Image: image.name }, held)
     } catch (error) {
@@ -455,7 +458,7 @@ export class DockerExecutor implements Executor {
   async stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
     const stopped = this.#tracker.stopping(containerId)
     try {
-      // The request needs no grace period, because the container got it when it was created.
+      // The request names no grace period, because that was set when the container was created.
       await this.#engine.docker(signal).getContainer(containerId).stop().catch(unlessGone)
       return await this.#tracker.inspect(containerId)
     } finally {
@@ -517,7 +520,7 @@ export class DockerExecutor implements Executor {
         const events = await this.#engine.events(filters, signal)
         this.#departed(listener)
         for await (const line of lines(events)) {
-          // One container that hangs must not hold up the events of others.
+          // Do not await the check, so that one container that hangs does not delay the events of others.
           concernsPlainContainer(this.#engine, line).then(
             (concerns) => concerns && !signal.aborted && this.#departed(listener),
             (error: Error) => events.destroy(error),

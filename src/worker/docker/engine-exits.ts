@@ -38,7 +38,10 @@ export class EngineExits {
     this.#endedTasks = endedTasks
   }
 
-  /** Call this before the containers are listed, and the returned function afterwards. Throws as EngineClient does. */
+  /**
+   * Records which engine process is about to list its containers. Call the returned function after the listing. Throws the errors of
+   * EngineClient.
+   */
   async lists(engine: EngineClient, signal: AbortSignal): Promise<() => void> {
     const seenMs = this.#clock.wallMs()
     const [startedAt, info] = await Promise.all([this.#askStart(signal), engine.docker(signal).info()])

@@ -7,10 +7,10 @@ export interface SecurityInfo {
 }
 
 export interface EngineSecurity {
-  /** Root in containers has this user id on the host. Other users in containers have higher ids. */
+  /** The user id that a container's root has on the host. The container's other users have higher ids. */
   readonly rootUid: number
   readonly rootGid: number
-  /** True: SELinux lets a container read a file only if the file has the container's label. */
+  /** Whether the engine uses SELinux. A container can then read a file only if the file has the container's label. */
   readonly needsLabels: boolean
 }
 

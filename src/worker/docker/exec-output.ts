@@ -17,7 +17,8 @@ const BODY = '{"Tty":false}'
 const END_OF_HEAD = '\r\n\r\n'
 
 /**
- * The output as frames (see log-frames.ts). It ends with the command, when the connection breaks, or when `signal` aborts.
+ * Starts the exec, and yields its output as frames (see log-frames.ts). The output ends when the command ends, the connection breaks or
+ * `signal` aborts.
  * @throws {CodedError} ENGINE_ERROR if the engine refuses the start; ENGINE_UNAVAILABLE
  */
 export async function* execOutput(

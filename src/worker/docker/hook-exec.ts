@@ -1,5 +1,5 @@
-// Runs the command of a `post_start` or `pre_stop` hook in the task's container. The command outlives swarmd, and the engine keeps its
-// exit code for some minutes, so the next swarmd continues with the id of the exec.
+// Runs the command of a `post_start` or `pre_stop` hook in the task's container. The command outlives swarmd, and the engine keeps its exit
+// code for some minutes, so a restarted swarmd can get the result by the id of the exec.
 
 import type { CommandHook } from '../../api/hooks/task-hooks.ts'
 import { errorCode } from '../../lib/errors.ts'
@@ -21,7 +21,7 @@ export interface HookRun {
 
 interface ExecState {
   readonly Running: boolean
-  /** null until the command has ended */
+  /** the command's exit code; null until the command has ended */
   readonly ExitCode: number | null
 }
 

@@ -50,7 +50,7 @@ export function hookPlan(
   const withoutPorts = { ...resolved, task: { ...task, endpoint: undefined } }
   const steps = replicaSteps(task.serviceLabels).map((step): PlannedStep => {
     const stepSpec = expandContainerSpec(resolved, stepContainer(task.spec.ContainerSpec ?? {}, step))
-    // No labels: a proxy that routes by container labels must not send requests to a step.
+    // The step gets none of the task's container labels, so that a proxy which routes by labels sends it no requests.
     const spec = { ...stepSpec, Labels: {}, TTY: false, OpenStdin: false }
     const body = containerBody(withoutPorts, {
       ...options,

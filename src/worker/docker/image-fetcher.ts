@@ -10,7 +10,7 @@ import type { MissingImage } from '../executor.ts'
 import type { ImagePuller } from './image-puller.ts'
 import type { PullStall } from './pull-watch.ts'
 
-/** `name`: the name under which the engine has the image. */
+/** The result of a fetch. If the image is present, `name` is the name under which the engine has it. */
 export type FetchedImage = { readonly kind: 'present'; readonly name: string } | MissingImage
 
 /** Asks for the image from another node. Resolves with '' on success, and otherwise with the reason. */

@@ -22,10 +22,13 @@ export interface RoutedEndpoint {
   readonly DriverOpts?: Readonly<Record<string, string>> | null
 }
 
-/** Both the number of the routing table and the priority of the rule. */
+/** This number is used both for the routing table of the replies and for the priority of the rule that selects it. */
 const TABLE = '7946'
 
-/** Arguments for each call of `ip`. Empty if the container is not on the ingress network, or has no other gateway. */
+/**
+ * Returns the arguments for each call of `ip` that sets up the routes for replies. The list is empty if the container is not on the ingress
+ * network, or if no other network gives it a gateway.
+ */
 export function replyCommands({ Networks }: RoutedNetworks): readonly (readonly string[])[] {
   const endpoints = Object.values(Networks ?? {})
   const ingress = endpoints.find(({ DriverOpts }) => DriverOpts?.[ENDPOINT_REPLIES_KEY])

@@ -58,7 +58,7 @@ export function socketCount({ pid }: Pick<ObservedContainer, 'pid'>, proc = '/pr
  */
 function socketsIn(proc: string, pid: number, table: Table): number {
   const counts = `${proc}/${pid}/net/${table === 'tcp' ? 'sockstat' : 'sockstat6'}`
-  // A kernel without IPv6 has no second table.
+  // A kernel without IPv6 has no file sockstat6.
   if (table === 'tcp6' && !existsSync(counts)) return 0
   return Number(/^TCP6?: inuse (\d+)/m.exec(readFileSync(counts, 'utf8'))?.[1])
 }
@@ -77,7 +77,7 @@ async function listeners(proc: string, pid: number, table: Table): Promise<reado
   return found
 }
 
-/** On the host network, the container's socket table lists the sockets of the whole machine. */
+/** Whether the container is on the host's network. Its socket table then lists the sockets of the whole machine. */
 async function isOnHostNetwork(proc: string, pid: number): Promise<boolean> {
   return (await readlink(`${proc}/${pid}/ns/net`)) === (await readlink('/proc/self/ns/net'))
 }

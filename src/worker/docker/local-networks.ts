@@ -36,7 +36,7 @@ interface ListedContainer {
 
 const ENDED: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])
 
-/** Engines before this API version give every network an IPv4 subnet. */
+/** The first API version that supports networks without an IPv4 subnet. */
 const WITHOUT_IPV4_API = '1.48'
 
 /** How long an unused engine network stays. It is replaced earlier if a new cluster network with the same name needs an engine network. */
@@ -157,7 +157,7 @@ export class LocalNetworks {
       )
     const left = new Set<string>()
     for (const { Id } of (await this.#ours().catch(failed)) ?? []) await this.#vacate(Id, left).catch(failed)
-    // a container may have been removed meanwhile
+    // Errors are ignored, because a container may have been removed meanwhile.
     for (const id of left) await this.#keepOwnName(id).catch(() => {})
   }
 
@@ -208,7 +208,8 @@ export class LocalNetworks {
   /** Creates the network if it does not exist. @returns its name on the engine */
   async #ensure(network: LocalNetwork): Promise<string> {
     const ready = this.#ready.get(network.id)
-    // Compare the whole network: a node that has left and joined its cluster again has another block of the ingress network.
+    // Compare all settings, not only the id: a node that has left and joined its cluster again has another address block on the ingress
+    // network.
     if (ready !== undefined && isDeepStrictEqual(ready.network, network)) return ready.partName
     this.#ready.delete(network.id)
     const partName = (await this.#there(network)) ?? (await this.#make(network))

@@ -23,7 +23,7 @@ interface Note {
   readonly format: 1
   readonly origin: LogOrigin
   readonly path: string
-  /** The engine rotates the log file at this size. undefined: never. */
+  /** The size at which the engine rotates the log file; undefined if it never rotates the file. */
   readonly fullBytes?: number | undefined
 }
 
@@ -34,7 +34,7 @@ interface JsonLine {
   readonly attrs?: Readonly<Record<string, string>>
 }
 
-/** At most this much is read from the end of a file, since a log without rotation can have any size. */
+/** At most this many bytes are read from the end of a log file, since a log without rotation can have any size. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 
 export class LogLinks implements LogSafeguards {

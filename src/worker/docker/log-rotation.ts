@@ -3,7 +3,7 @@
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 
-/** The same limits as the engine's log driver `local` has by default. */
+/** The limits for a json-file log. They equal the defaults of the engine's log driver `local`. */
 export const ROTATION: Readonly<Record<string, string>> = { 'max-size': '20m', 'max-file': '5' }
 
 export type LogDriverOptions = Readonly<Record<string, string>>

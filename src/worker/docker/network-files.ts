@@ -23,7 +23,7 @@ export class NetworkFiles {
   readonly #files: TaskFiles
   readonly #gateway: HostGateway
   readonly #unconfirmed = new Map<string, Unconfirmed>()
-  /** Tasks whose hosts file lacks their own addresses. Meanwhile, the name server answers for their host name. */
+  /** Tasks whose hosts file lacks their own addresses. Until the addresses are added, the name server resolves the task's host name. */
   readonly #late = new Map<string, { readonly networks: readonly string[]; readonly hostname: string }>()
 
   constructor(files: TaskFiles, gateway: HostGateway) {

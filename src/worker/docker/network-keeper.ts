@@ -117,7 +117,7 @@ export class NetworkKeeper {
         problems.add(errorMessage(error))
         return false
       }
-      // The bridge comes first, so that no other network takes its subnet.
+      // Create `docker_gwbridge` first, so that no other network takes its subnet.
       await this.#bridge.ensure(signal).catch(failed)
       const isDone = await this.#restoreContainers(only, failed, signal).catch(failed)
       for (const reason of problems) {

@@ -11,7 +11,7 @@ export interface NodeLocalSettings {
   readonly driver: string
   readonly isInternal: boolean
   readonly hasIpv6: boolean
-  /** name of the node's network with `--config-only`; '' if there is none */
+  /** name of the config-only network on this node from which the settings are copied (`--config-from`); '' if there is none */
   readonly configFrom: string
 }
 

@@ -7,7 +7,7 @@ export interface PullStall {
   readonly hasBegun: boolean
 }
 
-/** Without progress for this long, a pull counts as stalled. It is not aborted, because a caching registry can be that slow. */
+/** Without progress for this long, a pull counts as stalled. A stalled pull is not aborted, because a caching registry can be that slow. */
 export const STALL_MS = 20_000
 /** A pull fails after this long without progress: `unanswered` applies before the registry's first answer, `begun` after it. */
 export const PULL_TIMEOUT_MS = { unanswered: 120_000, begun: 600_000 } as const
@@ -19,7 +19,7 @@ export class PullWatch {
   readonly #lines = new Map<string, string>()
   #timers: readonly Timer[] = []
   #onStall: (stall: PullStall) => void = () => {}
-  /** resolves at the first stall */
+  /** Resolves when the pull stalls for the first time. */
   readonly stalled: Promise<PullStall>
 
   constructor(clock: Clock, onTimeout: (afterMs: number) => void) {

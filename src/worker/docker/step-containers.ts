@@ -27,9 +27,12 @@ export async function runStep(run: HookRun, step: PlannedStep): Promise<number> 
   return (await container.wait()).StatusCode
 }
 
-/** These requests cannot be aborted: an aborted creation could still complete after the container's removal. */
+/**
+ * Creates and starts the step's container. It takes no signal, because an aborted creation could still complete after the container's
+ * removal.
+ */
 async function start({ engine, containerId }: HookRun, { name, body, laterEndpoints }: PlannedStep): Promise<void> {
-  // The step has the task's addresses and hosts file, so it needs the task's host name too.
+  // The step's container has the task's addresses and hosts file, so it needs the task's host name too.
   const named = body.NetworkingConfig ? { Hostname: containerId.slice(0, HOSTNAME_LENGTH), ...body } : body
   const docker = engine.docker()
   await docker.createContainer({ ...named, name })
@@ -58,7 +61,8 @@ export async function listSteps(
 ): Promise<readonly StepContainer[]> {
   const filters = { label: [`${STEP_NODE_LABEL}=${nodeId}`] }
   const listed = await engine.docker(signal).listContainers({ all: true, filters })
-  // Also require an empty NODE_ID_LABEL. An image can put the step label on any container, but cannot clear NODE_ID_LABEL on a task's.
+  // Also require an empty NODE_ID_LABEL. An image could put STEP_NODE_LABEL on a task's own container, but it cannot clear that container's
+  // NODE_ID_LABEL.
   return listed
     .filter(({ Labels }) => Labels[NODE_ID_LABEL] === '')
     .map(({ Id, Labels }) => ({ containerId: Id, taskId: Labels[TASK_ID_LABEL] ?? '' }))

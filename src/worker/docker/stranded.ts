@@ -60,7 +60,7 @@ export function networkNeedsFor(
   return attachment && { ...common, attachments: [attachment], others: ['bridge'] }
 }
 
-/** Whether the engine has stopped restarting the container because of a lost network: it gives up after a failed start. */
+/** Whether the engine has stopped restarting the container because of a lost network. The engine gives up after one failed start. */
 export function missesRestart(error: string, restartPolicy: string): boolean {
   return /network \S+ not found/.test(error) && restartPolicy !== '' && restartPolicy !== 'no'
 }

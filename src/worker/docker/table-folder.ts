@@ -40,7 +40,10 @@ export async function tableMount(
   return { source, target: TABLE_FOLDER }
 }
 
-/** The files are on tmpfs, so synchronous calls do not block. No method recreates the task's folder after its removal. */
+/**
+ * Reads and writes one proxy's files. The calls are synchronous, which is harmless on tmpfs. No method recreates the task's folder after
+ * its removal.
+ */
 export class TableFolder {
   readonly #folder: string
   readonly #clock: Clock
@@ -119,7 +122,10 @@ export class TableFolder {
     chmodSync(this.#inTable(folder), 0o755)
   }
 
-  /** Files are world-readable, since the container's root may be another host user. The task's folder keeps other users out. */
+  /**
+   * Replaces a file atomically. It is world-readable, since the container's root may be another user on the host. The mode of the task's
+   * folder keeps other users out.
+   */
   #put(target: string, content: string): void {
     const scratch = join(this.#folder, SCRATCH)
     writeFileSync(scratch, content)

@@ -66,7 +66,7 @@ export class TaskFiles {
     return path
   }
 
-  /** Stores a value for the next swarmd. A crash leaves the old value or the new one. */
+  /** Stores a value in a file of the task, so that it survives a restart of swarmd. A crash leaves the old value or the new one. */
   async store(taskId: string, name: string, value: object): Promise<void> {
     await rename(await this.put(taskId, `${name}.new`, JSON.stringify(value)), this.pathOf(taskId, name))
   }

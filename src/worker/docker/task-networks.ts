@@ -33,11 +33,11 @@ export interface LocalNetwork {
   /** id of the cluster network; networks that only this node uses have a fixed id */
   readonly id: string
   readonly name: string
-  /** undefined: the engine's `bridge` driver, which chooses the addresses */
+  /** the name of the network driver; undefined for the engine's `bridge` driver, which chooses the addresses itself */
   readonly driver: string | undefined
   readonly subnets: readonly { readonly subnet: string; readonly gateway: string }[]
   readonly options: Readonly<Record<string, string>>
-  /** for a node-local network, in place of `driver` and `options` */
+  /** the settings of a node-local network, which replace `driver` and `options` */
   readonly nodeLocal?: NodeLocalSettings
 }
 
@@ -82,7 +82,7 @@ export function predefinedNetworks(resolved: ResolvedTask): readonly string[] {
 /** The networks that a container needs, and its options for them. */
 export interface NetworkNeeds {
   readonly attachments: readonly Attachment[]
-  /** by id; contains at least the networks of the attachments */
+  /** cluster networks by id, including at least those of `attachments` */
   readonly networks: ReadonlyMap<string, Network>
   /** names of networks outside the cluster to which the container is connected too, such as `bridge` */
   readonly others: readonly string[]
@@ -191,7 +191,8 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
   const overlays = places.filter(({ network }) => !network.spec.Ingress)
   const hasOwnLink = overlays.length > 0 || nodeLocal.length > 0
-  // Older engines number the container's interfaces by network name. With the same order, the host name resolves to `eth0`'s address.
+  // Older engines number the container's interfaces by network name. Sort the addresses by network name too, so that the host name resolves
+  // to `eth0`'s address.
   const shown = hasOwnLink ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
   const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {

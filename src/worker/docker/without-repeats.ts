@@ -5,9 +5,9 @@
 import { crc32 } from 'node:zlib'
 import { type Frame, framesOf, isLine, joinFrames } from '../../api/logs/log-frames.ts'
 
-/** Each remembered line takes 8 bytes. At this limit, the older half is forgotten. */
+/** The most lines whose fingerprints are remembered, at 8 bytes each. At this limit, the older half is forgotten. */
 const REMEMBERED_LINES = 2 ** 18
-/** The engine pads its timestamps, so they compare as text. */
+/** Length of a line's timestamp. The engine pads timestamps to this length, so they can be compared as text. */
 const STAMP_BYTES = '2026-01-02T03:04:05.000000006'.length
 
 /** @param chunks frames whose lines begin with the engine's timestamp */

@@ -26,7 +26,7 @@ interface Fetch {
   error: string | undefined
 }
 
-/** Few at a time, to leave bandwidth for the pulls of tasks that are starting. */
+/** How many images are fetched at the same time. The number is low, to leave bandwidth for the pulls of tasks that are starting. */
 const AT_ONCE = 2
 const RETRY_MS = { first: 15_000, max: 300_000 }
 

@@ -50,7 +50,10 @@ export class ImageRequests {
     })
   }
 
-  /** A leader with a feature level below LEVELS.safeUpdates ignores `isRegistryDown`, and so refuses a request that has no other reason. */
+  /**
+   * Sends the request to the leader. A leader with a feature level below LEVELS.safeUpdates ignores `isRegistryDown`, and so refuses the
+   * request if a registry that is down is its only reason.
+   */
   #send(request: ImageRequest): void {
     if (!this.#leader) return
     if (this.#leader.featureLevel >= LEVELS.builtImages) this.#leader.send({ kind: 'image-request', ...request })

@@ -24,7 +24,7 @@ interface Port {
 export class LinkGate {
   readonly #sockets: PeerSockets
   readonly #clock: Clock
-  /** by ticket */
+  /** the connections that this node waits for, by their ticket */
   readonly #expected = new Map<string, Expected>()
   readonly #ports = new Map<number, Port>()
 

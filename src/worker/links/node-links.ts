@@ -23,7 +23,7 @@ export class NodeLinks {
     this.#clock = clock
   }
 
-  /** Each link can be taken once. @throws {CodedError} STREAM_LOST */
+  /** Hands over the open link with this ticket. Each link can be taken only once. @throws {CodedError} STREAM_LOST */
   take(ticket: string): Duplex {
     const stream = this.#unused.get(ticket)
     if (!stream) throw new CodedError('STREAM_LOST', 'the link to the other node has ended')
@@ -31,7 +31,7 @@ export class NodeLinks {
     return stream
   }
 
-  /** Makes the link, and keeps it until `signal` aborts. @throws {CodedError} LINK_BROKEN, LINKS_EXHAUSTED */
+  /** Opens the link to the other node, and keeps it open until `signal` aborts. @throws {CodedError} LINK_BROKEN, LINKS_EXHAUSTED */
   async keep(command: LinkCommand, tunnel: Tunnel, signal: AbortSignal): Promise<void> {
     if (this.#commands >= LIMITS.linksPerNode)
       throw new CodedError('LINKS_EXHAUSTED', `a node already has ${LIMITS.linksPerNode} links`)

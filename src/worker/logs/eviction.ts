@@ -13,7 +13,7 @@ export interface HeldLog {
   readonly endedMs: number
 }
 
-/** Largest share of the space that one service may use. */
+/** Largest share of the space for kept logs that one service may use. */
 export const SERVICE_SHARE = 1 / 4
 /** Largest share of the space for one task's log. It is half of SERVICE_SHARE, so that the logs of a task and its predecessor both fit. */
 const TASK_SHARE = SERVICE_SHARE / 2
@@ -30,13 +30,19 @@ export function taskRoomBytes({ sizeBytes }: KeptLogSettings): number {
   return Math.min(KEPT_LIMITS.sizeBytes, sizeBytes * TASK_SHARE)
 }
 
-/** The space that a log counts for. Each log counts for at least a minimum, so that the size limit also limits the number of logs. */
+/**
+ * The number of bytes that a log is charged against the size limit. Each log is charged a minimum, so that the size limit also limits the
+ * number of logs.
+ */
 export function costOf({ sizeBytes }: HeldLog, bounds: KeptLogSettings): number {
   const onDisk = Math.ceil(sizeBytes / DISK_BLOCK_BYTES) * DISK_BLOCK_BYTES
   return Math.max(onDisk, Math.floor(bounds.sizeBytes / KEPT_LIMITS.logs))
 }
 
-/** Identifies the service that a log belongs to. Uses names, not ids, so that a service that is removed and deployed again is the same. */
+/**
+ * Identifies the service that a log belongs to. Uses names, not ids, so that a service which is removed and deployed again still counts as
+ * the same service.
+ */
 export function ownerOf({ origin }: HeldLog): string {
   return `${origin.serviceName}/${origin.stack ?? ''}`
 }

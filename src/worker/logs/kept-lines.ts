@@ -21,7 +21,7 @@ export interface KeptLinesOptions {
   readonly signal: AbortSignal
 }
 
-/** Where the tail starts: at `fromUs`, after skipping `surplus` lines with that same time. */
+/** The last lines of the merged logs. They begin at the time `fromUs`, after the first `surplus` lines with that time. */
 export interface Tail {
   readonly fromUs: number
   readonly surplus: number

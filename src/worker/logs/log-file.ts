@@ -7,7 +7,7 @@ import { type Frame, FrameReader, joinFrames, timeOfLine } from '../../api/logs/
 import type { LogFolder } from './log-folder.ts'
 
 export interface Block {
-  /** offset in the file */
+  /** the block's offset in the log's file */
   readonly at: number
   readonly sizeBytes: number
   /** The times of the block's first and last line. They never decrease from block to block, even if the clock was set back. */

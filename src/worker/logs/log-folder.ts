@@ -12,7 +12,7 @@ export interface LogFolder {
   sizeOf(name: string): Promise<number>
   /** Reads `sizeBytes` bytes from the offset `at`, or fewer if the file ends earlier. */
   read(name: string, at: number, sizeBytes: number): Promise<Buffer>
-  /** Does not sync, so that it never delays the syncs of Raft's log. A crash may leave the file incomplete. */
+  /** Writes the file without syncing it, so that it never delays the syncs of Raft's log. A crash may leave the file incomplete. */
   write(name: string, bytes: Buffer): Promise<void>
   /** Replaces the file atomically, and syncs it. */
   writeDurably(name: string, bytes: Buffer): Promise<void>

@@ -67,7 +67,10 @@ export class LogKeeper {
   readonly #urgent = new Set<Entry>()
   readonly #busy = new Map<Entry, Promise<void>>()
   readonly #loaded = new AbortController()
-  /** The limits for kept logs; undefined until a leader has sent them. There are no defaults, which could evict logs that should stay. */
+  /**
+   * The limits for kept logs; undefined until a leader has sent them. No defaults apply until then, because they could evict logs that
+   * should stay.
+   */
   #settings: KeptLogSettings | undefined
   /** the signal that was passed to `run`; set once the log store is loaded */
   #running: AbortSignal | undefined
@@ -248,7 +251,7 @@ export class LogKeeper {
         return await safeguards.hold(container, origin, signal)
       await safeguards.release(taskId)
     } catch (error) {
-      // The next `onList` tries again.
+      // The log is tried again after the next `onList`, when the engine is back.
       if (signal.aborted || errorCode(error) === 'ENGINE_UNAVAILABLE') return
       log.warn({ taskId, err: errorMessage(error) }, 'could not keep the log of a task')
       await safeguards.release(taskId).catch(() => {})

@@ -37,7 +37,7 @@ export class LogStore {
     this.#log = log
   }
 
-  /** by task id */
+  /** the kept logs, by task id */
   get logs(): ReadonlyMap<string, KeptLog> {
     return this.#logs
   }

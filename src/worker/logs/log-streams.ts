@@ -13,7 +13,7 @@ import type { LogKeeper } from './log-keeper.ts'
 
 export interface LogStreamOptions {
   readonly executor: Pick<Executor, 'logs'>
-  /** undefined: the node keeps no logs */
+  /** keeps the logs of ended tasks; undefined if the node keeps none */
   readonly logs?: LogKeeper | undefined
   readonly search: LogSearch
 }

@@ -17,7 +17,7 @@ import type { DataPlane } from '../../overlay/control/client.ts'
 import { type DesiredChange, type DesiredState, DesiredStore, type Self } from '../../overlay/records/desired-state.ts'
 
 export interface RecordChange {
-  /** true: `set` replaces all earlier records */
+  /** If true, the records in `set` replace all earlier records. */
   readonly complete: boolean
   /** if given, a complete set replaces only the records in these sections of the assignments (see api/resumption.ts) */
   readonly outdated?: ReadonlySet<string> | undefined
@@ -30,7 +30,10 @@ export interface DataPlaneLinkOptions {
   readonly dataPlane: Pick<DataPlane, 'apply'>
   readonly clock: Clock
   readonly log: Log
-  /** Called after a call of `answer`, once the kernel has the records of all assignment messages up to `sequence` in this session. */
+  /**
+   * Called when the kernel has the records of all assignment messages of this session up to `sequence`, but only if `answer` has asked for
+   * this confirmation.
+   */
   readonly onProgrammed: (sequence: number) => void
   /**
    * Returns a function that checks whether another task's container on this node still uses an end point's address. Such an end point is
@@ -58,7 +61,7 @@ export class DataPlaneLink {
   /** Sequence numbers in this session: of the last accepted message, and of the last one whose records the data plane has applied. */
   #sequence = 0
   #programmed = 0
-  /** the last sequence number for which the manager wants an answer */
+  /** the sequence number of the last message whose records the manager wants to have confirmed */
   #asked = 0
   #session = 0
   #wake = (): void => {}
@@ -73,7 +76,7 @@ export class DataPlaneLink {
     return this.#wanted.state
   }
 
-  /** Takes the cluster's settings that concern the data plane. */
+  /** Sets the cluster's VXLAN port and address ranges. After a change, the data plane gets the complete state again. */
   setSettings(port: number, ranges: NodeRanges): void {
     if (port === this.#dataPathPort && isDeepStrictEqual(ranges, this.#ranges)) return
     this.#dataPathPort = port

@@ -12,7 +12,7 @@ export interface AccessLogSource {
 }
 
 const POLL_MS = 250
-/** A file's modification time can be a little earlier than the time of its last line. */
+/** A safety margin for skipping old log files: a file's modification time can be a little earlier than the time of its last line. */
 const FILE_TIME_MS = 2_000
 
 /**

@@ -49,9 +49,9 @@ export function logAs(names: { readonly route?: string; readonly service: string
 }
 
 export interface LoggedRequest extends Partial<Record<keyof typeof APPENDED | 'user_id', unknown>> {
-  /** wall time in seconds */
+  /** the wall time at which the request was logged, in seconds since 1970 */
   readonly ts: number
-  /** in seconds */
+  /** how long the request took, in seconds */
   readonly duration: number
   readonly status: number
   readonly size: unknown
@@ -61,7 +61,7 @@ export interface LoggedRequest extends Partial<Record<keyof typeof APPENDED | 'u
 const MAX_TEXT = 2_048
 const MAX_SECONDS = 1e11
 
-/** Returns undefined for an incomplete line, which a full disk can cause. */
+/** Parses a line of the access log. Returns undefined for an incomplete line, which a full disk can cause. */
 export function parseLogLine(line: string): LoggedRequest | undefined {
   const logged = tryJson(line) as LoggedRequest | undefined
   const isWhole = logged?.request && [logged.ts, logged.duration, logged.status].every(isAmount)

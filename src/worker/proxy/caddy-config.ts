@@ -23,7 +23,7 @@ import { answer, type CaddyRoute, type Dialect } from './caddy-routes.ts'
 
 export const ADMIN_SOCKET = 'admin.sock'
 
-/** What Caddy starts with: only the admin socket. */
+/** The configuration with which Caddy starts. It has no routes, and only opens the admin socket. */
 export const START_CONFIG = {
   admin: { listen: `unix/${PROXY_FOLDER}/${ADMIN_SOCKET}`, origins: ['127.0.0.1'], config: { persist: false } },
   logging: { logs: LOGS },

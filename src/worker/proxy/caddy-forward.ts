@@ -12,7 +12,10 @@ import { selectionPolicy } from './caddy-sticky.ts'
 /** How long a request waits for a task that accepts it. */
 const RETRY_MS = 5_000
 const PEER_TIMEOUT_MS = 30_000
-/** Closes idle connections before the back end does, which could fail a request. Node.js and Apache close them after 5 s. */
+/**
+ * Settings of the connection pool. The proxy closes idle connections after 4 s, before Node.js and Apache do so after 5 s. A request could
+ * fail if the back end closed the connection first.
+ */
 const POOLED = { idle_timeout: '4s', max_idle_conns_per_host: 64 } as const
 /**
  * Disables connection pooling. This is needed for an upstream if the same request may go on to a second upstream, as it does from an auth

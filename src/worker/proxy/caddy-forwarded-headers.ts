@@ -4,12 +4,18 @@ import type { ProxySettings } from '../../api/http/proxy-settings.ts'
 import { CLIENT, SCHEME } from './caddy-front.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
-/** CGI, WSGI and PHP turn all these characters into `_`, so an application cannot distinguish names that differ only in them. */
+/**
+ * Separators in header names. CGI, WSGI and PHP turn all of them into `_`, so an application cannot distinguish names that differ only in
+ * them.
+ */
 const SEPARATORS: readonly string[] = ['-', '_', '.']
 
 const FORWARDED: readonly string[] = ['For', 'Host', 'Method', 'Port', 'Prefix', 'Proto', 'Server', 'Uri', 'Tls*']
 
-/** This route runs after `frontRoutes` and before the sites' routes. X-Forwarded-For and -Host are set later, when Caddy forwards. */
+/**
+ * Returns the route that sets the trusted request headers. It runs after `frontRoutes` and before the sites' routes. X-Forwarded-For and
+ * X-Forwarded-Host are set later, when Caddy forwards the request.
+ */
 export function forwardedHeaders({ clientHeader }: ProxySettings): CaddyRoute {
   const set = {
     [clientHeader]: [CLIENT],

@@ -12,7 +12,10 @@ export const SCHEME = '{http.vars.scheme}'
  */
 export const ONLY_CLIENT = { 'X-Forwarded-For': [CLIENT] } as const
 
-/** Matches an X-Forwarded-Proto whose last value is https or wss. If a CDN or load balancer appends to the header, the last is its own. */
+/**
+ * Matches an X-Forwarded-Proto whose last value is https or wss. If a CDN or load balancer appends to the header, the last value is the one
+ * that it has added.
+ */
 const SAYS_HTTPS = String.raw`(?i)(?:^|,)\s*(?:https|wss)\s*$`
 
 /** The client address that is used if a trusted proxy's header has no valid address. */

@@ -12,11 +12,12 @@ export interface HeaderChanges {
 }
 
 /**
- * The proxy sets these headers when it forwards a request. A change that a route label asks for must therefore be applied that late too.
+ * Matches the headers that the proxy sets at the moment of forwarding. A route label's change to one of them must be applied at that moment
+ * too, or it would be overwritten.
  */
 const LATE = /^(Host|Via|X-Forwarded-(For|Host|Proto))$/
 
-/** Keeps Caddy from reading braces as placeholders. */
+/** Escapes the braces in a text, so that Caddy does not read them as placeholders. */
 export function literal(text: string): string {
   return text.replace(/[{}]/g, '\\$&')
 }

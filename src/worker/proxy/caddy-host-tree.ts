@@ -18,7 +18,7 @@ interface Sharing {
   readonly chains: readonly Chain[]
 }
 
-/** A cache, since computing the chains of all sites at each change would stall the worker. */
+/** Caches each site's routes and chains, since computing them for all sites at each change would stall the worker. */
 const SHARING = { http: new WeakMap<Site, Sharing>(), https: new WeakMap<Site, Sharing>() } as const
 
 /** Builds the routes of one Caddy server. Its sites share equal handlers, because each handler takes much memory and time to load. */

@@ -25,7 +25,7 @@ export function replacePathRoutes(
   return [DEFINE_PATH, ...whenMatches(`replace${index}`, PATH, regex, 'yes', handle)]
 }
 
-/** Only the first expression that matches the start of the path is applied. */
+/** Returns routes that remove a prefix from the path. Only the first regular expression that matches the start of the path is applied. */
 export function stripRegexRoutes(
   { regexes }: Extract<Step, { kind: 'strip-regex' }>,
   index: number,

@@ -17,7 +17,10 @@ const NOT_FOR_PEERS: readonly string[] = ['Connection', 'Upgrade', 'Expect', 'X-
 const NOTHING = { handler: 'vars' } as const
 const ORIGIN = `${SCHEME}%3A%2F%2F{http.request.hostport}`
 
-/** A 2xx response from the auth server lets the request continue. Any other response is sent to the client. */
+/**
+ * Returns routes that ask an auth server about each request. A 2xx response lets the request continue. Any other response is sent to the
+ * client.
+ */
 export function forwardAuthRoutes(step: ForwardAuth): readonly CaddyRoute[] {
   const { peer, uri, sent, signIn, resolvesLocation } = step
   const set = {

@@ -21,7 +21,7 @@ export function answer(status: number, body: string, type = 'text/plain'): objec
   }
 }
 
-/** 307 and 308 keep the method and the body of the request. */
+/** A handler that redirects with status 307 or 308, so that the client keeps the method and the body of its request. */
 export function redirect(location: string, permanent: boolean): object {
   return { handler: 'static_response', status_code: permanent ? 308 : 307, headers: { Location: [location] } }
 }

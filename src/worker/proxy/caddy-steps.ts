@@ -1,4 +1,5 @@
-// What Caddy does with a request before it forwards it.
+// Turns the steps of a route, such as redirects, access checks and changes of the path, into Caddy's routes. They run before the request is
+// forwarded.
 
 import type { Step } from '../../api/routes/route.ts'
 import { basicAuthRoutes } from './caddy-basic-auth.ts'

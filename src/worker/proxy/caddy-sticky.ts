@@ -30,7 +30,7 @@ export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
   ]
 }
 
-/** Services can share a host, so each gets its own cookie name, unless the user has chosen a name. */
+/** The name of a service's sticky cookie. Services can share a host, so each gets its own name, unless the user has chosen one. */
 function cookieOf({ sticky = '', serviceId }: Backend): string {
   return sticky === STICKY_COOKIE ? `${sticky}_${serviceId.slice(0, 12)}` : sticky
 }

@@ -17,7 +17,7 @@ export interface ChainAndValues {
   readonly values: string
 }
 
-/** The places in handlers and matchers where Caddy fills in placeholders for each request. */
+/** Matches the JSON paths (see `mapTexts`) in handlers and matchers at which Caddy fills in placeholders for each request. */
 const OPEN_PLACES: readonly RegExp[] = [
   /^reverse_proxy\.dynamic_upstreams\.(?:name|port)$/,
   /^(?:reverse_proxy\.)?headers\.(?:request|response)\.(?:set|add)\.(?!Content-Type$)/,
@@ -27,7 +27,10 @@ const OPEN_PLACES: readonly RegExp[] = [
   /^vars\.(?!handler$)/,
   /^map\.source$/,
 ]
-/** The places of path matchers. Caddy turns their patterns to lower case when it loads them, so `chainOf` does the same for the table. */
+/**
+ * Matches the JSON paths of Caddy's path matchers. Caddy turns their patterns to lower case when it loads them, so `chainOf` also stores
+ * them in lower case.
+ */
 const PATH_MATCHER = /^match(?:\.not)*\.path$/
 const PLACEHOLDER = /(\{[^{}]*\})/
 /** Characters that cannot be stored in the table: a file name cannot hold them, or Caddy would read them as an escape or placeholder. */
@@ -71,7 +74,7 @@ export function withValues(values: string): object {
   return { handler: 'vars', values }
 }
 
-/** The hash has 96 bits, so that nobody can craft route labels whose hash collides with that of another service's routes. */
+/** A hash of the text. It has 96 bits, so that nobody can craft route labels whose hash collides with that of another service's routes. */
 export function hashOf(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 24)
 }

@@ -6,7 +6,7 @@ import { type Step, UNAVAILABLE } from '../../api/routes/route.ts'
 
 const PLAIN: Backend = { serviceId: 'service', service: 'name', port: 80 }
 const H2C: Backend = { ...PLAIN, protocol: 'h2c' }
-/** Routes that come from Traefik's labels are uncompressed by default. */
+/** A back end without compression, which is the default for routes that come from Traefik's labels. */
 const UNCOMPRESSED: Backend = { ...PLAIN, compress: false }
 
 const HSTS: Step = { kind: 'headers', request: [], response: [{ name: 'Strict-Transport-Security', value: 'value' }] }
@@ -29,7 +29,7 @@ const route = (steps: readonly Step[], backend: Backend, canaryPort?: number): S
     : undefined,
 })
 
-/** Most hosts have a single route, of one of these kinds. None of them passes a request on to another route. */
+/** The most common kinds of route: most hosts have exactly one of them. None of them passes a request on to another route. */
 export const USUAL_ROUTES: readonly SiteRoute[] = [route([], PLAIN), route([], UNCOMPRESSED), route([HSTS], PLAIN)]
 
 export const COMMON_SITE: Site = {

@@ -6,7 +6,7 @@ import { LIMITS } from '../../api/limits.ts'
 import type { FailingRoute } from '../../api/node-troubles.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 
-/** The requests of a route so far. */
+/** The total request counts of one route. */
 export interface RouteTotals {
   readonly route: string
   readonly service: string
@@ -40,7 +40,10 @@ const FAILING = { share: 0.2, errors: 10, periods: 5 } as const
  * error rate would have caused `errors` errors.
  */
 const RECOVERY = { errors: 5, ms: 2 * ROUTE_LOOK_MS } as const
-/** A failing route is no longer reported this long after its last period with many errors. Without requests, its state is unknown. */
+/**
+ * A failing route is no longer reported this long after its last period with many errors. This applies to a route that gets too few
+ * requests to show that it has recovered.
+ */
 const SILENCE_MS = 5 * 60_000
 const NEWS_PERCENT = 20
 /**

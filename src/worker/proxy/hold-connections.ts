@@ -39,9 +39,9 @@ const CLIENTS: readonly string[] = [
  */
 const RENEW_EVERY_MS = 1_500
 const RENEW_FOR_MS = 15_000
-/** Time for connected clients to finish their handshake and send a request. */
+/** How long a reload waits, so that connected clients can finish their handshake and send a request. */
 const SETTLE_MS = 500
-/** Time for blocked clients to connect before the next reload. */
+/** Pause after a reload that has blocked clients, so that they can connect before the next reload. */
 const REOPEN_MS = 1_200
 
 /** Blocks new connections while `reload` runs. If blocking fails, `reload` runs anyway. */

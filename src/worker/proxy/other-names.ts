@@ -33,7 +33,7 @@ function sitesOf(certificate: KeyPair): readonly Site[] {
   return sites
 }
 
-/** Each name becomes a file name, so only valid host names are kept. */
+/** The DNS names in a certificate. Each name becomes a file name, so only valid host names are kept. */
 function namesOf({ certPem }: KeyPair): readonly string[] {
   const items = (new X509Certificate(certPem).subjectAltName ?? '').split(', ')
   return items

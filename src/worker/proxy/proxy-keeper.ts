@@ -12,7 +12,7 @@ import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
 import { type Frame, ProxyLoader } from './proxy-loader.ts'
 
 export interface ProxyKeeperOptions {
-  /** ids of the proxy's tasks whose containers run here and need not stop */
+  /** Returns the ids of the proxy's tasks whose containers run on this node and are not being stopped. */
   readonly running: () => readonly string[]
   /** Returns the access to a proxy's container; undefined if the executor runs no real containers. */
   readonly access: (taskId: string) => ProxyAccess | undefined

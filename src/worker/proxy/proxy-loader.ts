@@ -12,7 +12,7 @@ import { COMMON_SITE } from './common-site.ts'
 import { otherNames } from './other-names.ts'
 import { type TableFiles, tableFiles } from './table-files.ts'
 
-/** What a proxy needs besides the sites. */
+/** The parts of a proxy's configuration that belong to no site: the thumbprint of the ACME account's key, and the proxy's settings. */
 export interface Frame {
   readonly thumbprint: string
   readonly settings: ProxySettings

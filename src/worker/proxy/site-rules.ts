@@ -13,7 +13,7 @@ export interface Rule extends Pick<SiteRoute, 'path' | 'match'> {
 
 export interface SiteRules {
   readonly rules: readonly Rule[]
-  /** true: NO_DOT_SEGMENTS comes before the rules */
+  /** If true, requests with `..` in their path are refused (NO_DOT_SEGMENTS) before the rules run. */
   readonly refusesDots: boolean
 }
 

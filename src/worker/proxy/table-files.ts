@@ -37,7 +37,8 @@ type Entry = Readonly<Partial<Record<(typeof ENTRY_FIELDS)[number] | 'values', s
 
 const NAME_LENGTH = 254
 /**
- * With more rules than this, the rules are split by an extra entry that only tests a path prefix. It then saves more lookups than it costs.
+ * A list of more rules than this is split by an extra entry that only tests a path prefix. From this length on, the extra entry saves more
+ * lookups than it costs.
  */
 const SHORT_LIST = 6
 

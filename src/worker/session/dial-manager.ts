@@ -5,7 +5,10 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Connection, Dialer, LeaderOnly } from '../../lib/net/connection.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
-/** The longer timeout for a busy leader. If all workers gave up early, the leader would only ever get to connections that are abandoned. */
+/**
+ * The dial timeout if the leader is busy. It is longer, because otherwise workers would give up on each connection before the leader gets
+ * to accept it.
+ */
 const BUSY_DIAL_TIMEOUT_MS = 8_000
 
 /** How long a node stream may take to close. This is long, because a megabyte may still be in transit on a slow network. */

@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 export interface Contact {
   /** `unsure`: the worker cannot know how long it has been without a leader, and still tries to reach one */
   readonly kind: 'recent' | 'unsure' | 'lost'
-  /** time until the contact is lost, unless a leader answers */
+  /** time until the contact with the leader counts as lost, unless a leader answers before then */
   readonly leftMs: number
 }
 

@@ -25,7 +25,10 @@ export interface Attempt extends ManagerRoute {
 }
 
 const PAUSE_MS = { first: 50, max: 3_000 } as const
-/** Each attempt costs a manager about a millisecond, so the pauses between attempts grow with the number of nodes. */
+/**
+ * The pauses between attempts, per node of the cluster. They grow with the cluster, because each attempt costs a manager about a
+ * millisecond.
+ */
 const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
 const GROWTH = 1.4
 /** Upper limits for a pause and a timeout, as shares of the time after which the leader counts this node as down. */
@@ -70,7 +73,7 @@ export class ManagerPicker {
     return this.#managers
   }
 
-  /** How long a leader with many workers may take for an answer. */
+  /** The timeout for the leader's answer. It grows with the number of nodes. */
   get timeoutMs(): number {
     return this.#timeoutMs
   }

@@ -44,13 +44,16 @@ export interface SessionOptions {
   readonly clock: Clock
   readonly hello: Extract<WorkerMessage, { kind: 'hello' }>
   readonly contact: Pick<LeaderContact, 'sent'>
-  /** how long a leader with many workers may take for its welcome */
+  /** the timeout for the leader's `welcome` in a large cluster; it applies only if it exceeds WELCOME_TIMEOUT_MS */
   readonly welcomeTimeoutMs?: number | undefined
   /** time since the start of the worker */
   readonly runsMs: () => number
   /** whether this node has a task that must stop without contact to a leader */
   readonly isFenced: () => boolean
-  /** whether a new leader would announce itself on a standby connection, so that the worker need not detect this leader's loss */
+  /**
+   * Whether a new leader would announce itself on a standby connection. If so, the worker needs no answers to its heartbeats to detect the
+   * loss of this leader.
+   */
   readonly wouldBeCalled: () => boolean
   readonly onWelcome: (welcome: Welcome) => void
   readonly onMessage: (message: AgentMessage) => void

@@ -19,7 +19,7 @@ export interface StandbyKeeperOptions {
   readonly dialer: Dialer
   readonly clock: Clock
   readonly random: Random
-  /** A manager has announced that it is the leader; `take` returns its connection. */
+  /** Called when a manager has announced that it is the leader. `take` then returns the connection to that manager. */
   readonly onCall: (manager: ManagerAddress) => void
 }
 
@@ -48,7 +48,7 @@ export class StandbyKeeper {
     this.#options = options
   }
 
-  /** The managers that would call this worker if they won an election. */
+  /** The managers with an open standby connection, on which they would tell this worker that they have won an election. */
   get managers(): readonly ManagerAddress[] {
     return [...this.#standbys].flatMap(({ manager, connection }) => (connection ? [manager] : []))
   }

@@ -45,7 +45,7 @@ export class StatusOutbox {
     return next
   }
 
-  /** The managers have removed the task, so its status is dropped. */
+  /** Drops the task's queued status. Call this when the managers have removed the task. */
   drop(taskId: string): void {
     this.#pending.delete(taskId)
   }

@@ -35,7 +35,7 @@ export class StatusSender {
     this.#flushAt(Math.max(this.#outbox.add(taskId, status, nowMs), nowMs + GATHER_MS))
   }
 
-  /** The managers have removed the task, so its status is dropped. */
+  /** Drops the task's queued status. Call this when the managers have removed the task. */
   drop(taskId: string): void {
     this.#outbox.drop(taskId)
   }

@@ -30,7 +30,7 @@ export interface DepartureOptions {
 /** Time limits for moving traffic away from this node's tasks. They are short, because they also delay every restart of swarmd. */
 const BYPASS_MAX_MS = 3_000
 const DRAIN_MAX_MS = 2_000
-/** the longer limit that applies while a task has requests that it has not begun to answer */
+/** The drain may last this long while a task has requests that it has not begun to answer. */
 const UNSERVED_MAX_MS = 10_000
 
 export class Departure {

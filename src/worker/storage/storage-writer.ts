@@ -14,7 +14,7 @@ export class StorageWriter {
     this.#storage = storage
   }
 
-  /** Queues changes that the worker can learn again, so it does not matter if a power loss destroys them. */
+  /** Queues changes without a sync to the disk. Use it for facts that the worker can learn again after a power loss. */
   add(changes: readonly WorkerChange[]): void {
     this.#changes.push(...changes)
     this.#wake()

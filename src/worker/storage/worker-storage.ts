@@ -40,7 +40,7 @@ export interface WorkerStorage {
   /** Writes all changes or none, in the order of the calls. With `sync`, the changes survive a power loss once the promise has resolved. */
   write(changes: readonly WorkerChange[], options: { readonly sync: boolean }): Promise<void>
   close(): Promise<void>
-  /** Call this before `close`. If a write waits for free disk space, it then fails instead. */
+  /** Makes a write that waits for free disk space fail instead. Call this before `close`. */
   giveUp?(): void
 }
 

@@ -53,9 +53,9 @@ export class EngineWatch {
   #stored: NodeDescription | undefined
   #isListed = false
   #asking: Promise<void> | undefined
-  /** set from the loss of the engine's event stream until its next list of containers */
+  /** when and why the engine's event stream was lost; undefined once the engine has listed its containers again */
   #lost: (Failure & EngineLoss) | undefined
-  /** set from a request for the description until the next answer */
+  /** since when, and why, a request for the engine's description has had no answer; undefined after the next answer */
   #unanswered: Failure | undefined
   /** tasks whose process was missing at the last check */
   #missing: ReadonlySet<string> = new Set()

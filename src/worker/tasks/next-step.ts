@@ -12,21 +12,24 @@ export interface TaskView {
   readonly assigned: boolean
   readonly desired: TaskState
   readonly status: TaskStatus
-  /** unknown: the engine has not answered yet, or does not answer now */
+  /** the task's container; `unknown` if the engine has not answered yet, or does not answer now */
   readonly container: ObservedContainer | 'absent' | 'unknown'
   /** whether the task's secrets, configs and networks have arrived */
   readonly dependencies: 'present' | 'missing'
-  /** the container is being stopped because its health check failed */
+  /** true if the container is being stopped because its health check has failed */
   readonly unhealthy: boolean
-  /** `due`: clients may still be connected to the task; their connections should end before the container gets its stop signal */
+  /**
+   * Whether the task must be drained. It is `due` while clients may still be connected: their connections should end before the container
+   * gets its stop signal.
+   */
   readonly drain: 'none' | 'due'
   /** the state of the worker's contact with a leader, for a task that must stop without it; undefined for all other tasks */
   readonly contact?: Contact['kind'] | undefined
   /** the phases in which the task has hooks that are not known to have ended */
   readonly dueHooks?: readonly HookPhase[]
-  /** the container of a `pre_start` step may exist, and may be writing to the task's volumes */
+  /** true if the container of a `pre_start` step may exist; it may be writing to the task's volumes */
   readonly hasStep?: boolean
-  /** the program does not yet listen on the ports that its predecessor used */
+  /** true while the task's program does not yet listen on the ports that the slot's previous task used */
   readonly awaitsPorts?: boolean
   /** true if a failing health check only takes the task out of load balancing, instead of stopping it */
   readonly checksReadiness?: boolean
@@ -192,7 +195,7 @@ function whileRunning(view: TaskView): Step {
   }
 }
 
-/** An unhealthy task stays unhealthy even if a check succeeds during `pre_stop`. */
+/** Whether the container must be stopped as unhealthy. Once that is decided, a check that succeeds during `pre_stop` does not change it. */
 function isUnhealthy(view: TaskView, container: ObservedContainer): boolean {
   return failsLiveness(view, container) || (view.unhealthy && container.hasPreStop === true)
 }

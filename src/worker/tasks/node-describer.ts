@@ -17,7 +17,7 @@ export interface NodeDescriberOptions {
   readonly log: Log
 }
 
-/** This interval is short, because a task may wait for a plugin that was just installed. */
+/** How often the description is read. The interval is short, because a task may wait for a plugin that was just installed. */
 const EVERY_MS = 10_000
 const ENGINE_RETRY_MS = 500
 
@@ -31,7 +31,7 @@ export class NodeDescriber {
     this.#options = options
   }
 
-  /** undefined until `first` has resolved */
+  /** The node's current description; undefined until `first` has resolved. */
   get description(): NodeDescription | undefined {
     return this.#description && { ...this.#description, ...this.#options.facts() }
   }
@@ -41,7 +41,7 @@ export class NodeDescriber {
     if (this.#description) this.#options.onChange()
   }
 
-  /** Reads the description again soon. */
+  /** Makes `follow` read the description again now, without waiting for its interval. */
   refresh(): void {
     this.#asked = true
     this.#wake()

@@ -134,8 +134,8 @@ export class PortWatch {
 }
 
 /**
- * Whether to report the ports. Each report costs an entry in the Raft log, so it is not reported when one ephemeral port replaces another.
- * Nor is it reported when the last listener closes: the program is about to exit, and its successor needs to know the ports.
+ * Whether to report the ports. Each report costs an entry in the Raft log, so nothing is reported when one ephemeral port replaces another.
+ * Nothing is reported either when the last listener closes: the program is about to exit, and its successor needs to know the ports.
  */
 function isNews(ports: readonly number[], known: readonly number[] | undefined): boolean {
   if (!known) return true

@@ -8,7 +8,7 @@ import { isTerminal, type TaskState } from '../../api/spec.ts'
 import { SecretMask } from '../../lib/text/secret-mask.ts'
 import type { ObservedContainer, ResolvedTask } from '../executor.ts'
 
-/** The engine keeps this much of a check's output, and may cut it inside a secret. */
+/** The engine keeps this many bytes of a health check's output, and may cut the output inside a secret. */
 const ENGINE_OUTPUT_BYTES = 4096
 const TEMPLATE_ACTION = /\{\{.*?\}\}/s
 
@@ -16,11 +16,11 @@ export interface CauseView {
   /** the last reported status */
   readonly status: TaskStatus
   readonly container: ObservedContainer | undefined
-  /** the container is being stopped because its health check failed */
+  /** true if the container is being stopped because its health check has failed */
   readonly unhealthy: boolean
-  /** the worker stops the task because it has no contact with a leader */
+  /** true if the worker stops the task because it has no contact with a leader */
   readonly isFenced?: boolean
-  /** the task runs, but is out of traffic because its health check fails */
+  /** true if the task runs, but is out of load balancing because its health check fails */
   readonly isNotReady?: boolean
   /** returns the values of the task's secrets, for masking; undefined while one of them is unknown */
   readonly secrets: () => readonly string[] | undefined
@@ -64,7 +64,8 @@ function checkOf(state: TaskState, view: CauseView): FailedCheck | undefined {
   const reported = status.cause?.HealthCheck
   // Checks fail during a stop because of the stop itself, so keep the check that was reported before.
   if (unhealthy || isTerminal(status.state) || state === 'shutdown') return reported
-  // Keep the first output: a task may be out of traffic for days, and every new output would have to be stored.
+  // Keep the output of the first failed check: a task may be out of load balancing for days, and managers would have to store every new
+  // output.
   if (isNotReady) return reported ?? (container?.failedCheck && shownCheck(container.failedCheck, secrets()))
   // A program that crashes before its first successful check has not failed because of the check.
   const awaitsCheck = state === 'starting' && status.error === '' && container?.state !== 'exited'

@@ -45,7 +45,7 @@ export interface TaskManagerOptions {
    * @param unhealthy the container is being stopped because its health check failed
    */
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
-  /** undefined: the node has no data plane, and tasks stop without draining */
+  /** tells when a task's connections are idle; undefined if the node has no data plane, so that tasks stop without draining */
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
   readonly volumes?: Pick<NodeVolumes, 'has' | 'beginWriting'> | undefined
   /** tells how recently a leader has answered; undefined: all tasks may run without a leader */
@@ -71,7 +71,7 @@ interface Entry {
   status: TaskStatus
   assigned: boolean
   unhealthy: boolean
-  /** true: no node sends new connections to the task's end point any more */
+  /** true once no node sends new connections to the task's end point any more */
   withdrawn: boolean
   drained: boolean
   readonly endedHooks: Set<HookPhase>
@@ -98,7 +98,10 @@ const WITHDRAWAL_MAX_MS = 90_000
 const OLDER_WITHDRAWAL_MAX_MS = 1_000
 /** A task's connections count as idle after this time without a packet. */
 export const QUIET_MS = 500
-/** No timer shows that the machine was suspended, so the contact with a leader is checked at least this often. */
+/**
+ * The contact with a leader is checked at least this often. One long timer would not do, because timers miss the time for which the machine
+ * was suspended.
+ */
 const CONTACT_LOOK_MS = 1_000
 
 /** How often `pre_stop` is retried while the engine does not answer, before the task stops without it. */
@@ -117,7 +120,7 @@ export class TaskManager implements ContainerWatcher {
   readonly #waiting = new Map<string, Set<() => void>>()
   /** tasks whose start waits until another container has stopped writing to their volumes */
   readonly #heldBack = new Set<Entry>()
-  /** false until the engine has listed its containers, and again when it has stopped answering */
+  /** Whether the containers' states are known: true from the engine's list of containers until the engine stops answering. */
   #listed = false
   #confirmed = false
   #isHeld = false

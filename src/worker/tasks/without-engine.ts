@@ -13,9 +13,9 @@ export interface LastKnown {
   readonly status: TaskStatus
   /** the container as the engine last reported it */
   readonly container: ObservedContainer | undefined
-  /** this process has asked the engine to start the container */
+  /** true if this process has asked the engine to start the container */
   readonly hasTriedStart: boolean
-  /** the container of a `pre_start` step may exist */
+  /** true if the container of a `pre_start` step may exist */
   readonly hasStep: boolean
 }
 

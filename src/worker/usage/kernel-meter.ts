@@ -8,7 +8,7 @@ import type { ObservedContainer } from '../executor.ts'
 import { type CgroupFolder, cgroupFolder } from './cgroup-folder.ts'
 import type { Counters, Gauge, Meter } from './meter.ts'
 
-/** USER_HZ is 100 on all architectures that Node.js supports. */
+/** Length of a clock tick in /proc. USER_HZ is 100 on all architectures that Node.js supports. */
 const TICK_MS = 10
 /** Index of `starttime`, the 22nd field of /proc/PID/stat, among the fields that follow the program's name. */
 const START_TIME_FIELD = 19

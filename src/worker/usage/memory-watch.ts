@@ -32,7 +32,7 @@ interface Kill {
  */
 const KILL = /^[0-7],\d+,(\d+),[^;\n]*;oom-kill:constraint=.*?(?:,oom_memcg=([^,\n]*))?,task_memcg=([^,\n]*),task=/gm
 const RECORD_BYTES = 8192
-/** Limit for one poll, in case the log is flooded. */
+/** One poll reads at most this many records of the kernel's log, in case the log is flooded. */
 const MAX_READS = 50_000
 const MAX_KILLS = 1_000
 /**
@@ -138,7 +138,10 @@ export class MemoryWatch {
     return text
   }
 
-  /** Empty if the file is missing, as pressure/memory is on a kernel without pressure stall information. */
+  /**
+   * Reads a file in /proc. The result is empty if the file is missing, as pressure/memory is on a kernel without pressure stall
+   * information.
+   */
   #procText(name: string): string {
     try {
       return readFileSync(join(this.#options.proc ?? '/proc', name), 'latin1')

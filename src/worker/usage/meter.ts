@@ -2,7 +2,7 @@
 
 import type { ObservedContainer } from '../executor.ts'
 
-/** Amounts that only grow while a container runs. */
+/** What a container has used since its start. */
 export interface Counters {
   readonly cpuSeconds: number
   readonly receivedBytes: number

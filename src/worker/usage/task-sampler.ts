@@ -13,7 +13,7 @@ interface Point extends Counters {
   readonly atMs: number
 }
 
-/** A rate over a shorter time would be distorted by the CPU scheduler's time slices. */
+/** The shortest time over which a rate is computed. A shorter one would be distorted by the CPU scheduler's time slices. */
 export const RATE_MIN_MS = 500
 /** Once a task is this old, its rates are averaged over at least this time, however often it is sampled. */
 const RATE_MS = 5_000

@@ -14,7 +14,7 @@ export type Entry = Readonly<Partial<Record<Field, number>>>
 export interface StoredTrack {
   readonly firstMs: number
   readonly lastMs: number
-  /** 32-bit floats in the machine's byte order */
+  /** the values of all time steps, as 32-bit floats in the machine's byte order */
   readonly cells: Uint8Array
 }
 

@@ -8,7 +8,7 @@ import { USAGE_TIERS } from '../../api/observe/usage-report.ts'
 import type { Use } from './task-sampler.ts'
 import { type StoredTrack, stepBefore, Track } from './track.ts'
 
-/** The service of a task, as the task names it. */
+/** The service to which a task belongs. */
 export interface Owner {
   readonly serviceId: string
   readonly name: string

@@ -56,7 +56,7 @@ export const SAMPLE_MS = 15_000
  * otherwise be missed.
  */
 const YOUNG_SAMPLE_MS = 1_000
-/** Requests within this time share a sample. */
+/** A sample of all tasks is reused for requests that arrive within this time. */
 const FRESH_MS = 400
 export const SAVE_MS: number = 5 * 60_000
 
@@ -82,7 +82,7 @@ export class UsageMonitor {
     this.#history = new UsageHistory(this.#nowMs())
   }
 
-  /** Runs until `signal` aborts, and then saves the history. A failure of the disk only loses samples. */
+  /** Runs until `signal` aborts, and then saves the history. If the disk fails, saved samples are lost, but the monitor keeps running. */
   async run(tasks: UnfinishedTasks, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
     await this.#mutex.run(async () => {

@@ -51,7 +51,7 @@ export class UsageTotals {
   }
 }
 
-/** The key is unambiguous, since a service's name contains no space. */
+/** The key of a service in `#sums`. It is unambiguous, since a service's name contains no space. */
 function keyOf({ name, stack }: Pick<Owner, 'name' | 'stack'>): string {
   return `${name} ${stack}`
 }

@@ -8,7 +8,7 @@ import { startProgram } from './program.ts'
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-']
 const END_OF_ARCHIVE = Buffer.alloc(1024)
 
-/** Leaves `output` open, so that the caller can still abort it after an error. */
+/** Writes the directory to `output` as a tar stream. Leaves `output` open, so that the caller can still abort it after an error. */
 export async function writeArchive(directory: string, output: Writable, signal: AbortSignal): Promise<void> {
   const args = ['--create', '--format=posix', '--sparse', ...FLAGS, `--directory=${directory}`, '.']
   const { child, ended } = startProgram('tar', args, { signal })

@@ -7,7 +7,7 @@ import { syncDisk } from './directories.ts'
 import { type KnownFolder, MAX_FOLDERS, type Scan, scanTree } from './scan-tree.ts'
 
 const MAX_VOLUMES = 1_024
-/** The kernel's file times lag behind the clock by up to one tick. */
+/** A safety margin for comparing file times, which lag behind the clock by up to one tick of the kernel. */
 const TICK_MS = 20
 /**
  * Returns a time after which every write updates the file's ctime. A write through mmap does so only if its page was clean, so all pages
@@ -37,7 +37,7 @@ interface Memory {
 
 /** Finds the changed files of a node's volumes. Its cache of their folders only keeps the lists short, and may be dropped at any time. */
 export class ChangedFiles {
-  /** by the volume's directory, the least recently used first */
+  /** what is remembered of each volume, by the volume's directory; the least recently used volume comes first */
   readonly #memories = new Map<string, Memory>()
 
   /** Calls `send` with the files that the receiver has to compare. */

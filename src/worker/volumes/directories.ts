@@ -34,7 +34,7 @@ export async function moveTree(from: string, to: string): Promise<void> {
   }
 }
 
-/** Returns `absent` if the file or directory does not exist. */
+/** Returns the operation's result, or `absent` if the file or directory does not exist. */
 export async function orIfAbsent<T>(operation: Promise<T>, absent: T): Promise<T> {
   try {
     return await operation

@@ -59,12 +59,12 @@ interface Disk {
   /** the engine's directory of volumes */
   readonly volumes: string
   readonly copies: CopyStore
-  /** for snapshots, spools and unpacked archives; emptied when swarmd starts */
+  /** a directory for snapshots, buffered patches and unpacked archives; it is emptied when swarmd starts */
   readonly scratch: string
   readonly hasReflinks: boolean
 }
 
-/** The number is the version of the directory's layout. */
+/** swarmd's directory within the engine's data directory. The number is the version of its layout. */
 const DIRECTORY = 'swarmd-volumes/1'
 const PAUSED_PREFIX = 'paused-'
 

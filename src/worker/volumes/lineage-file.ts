@@ -11,7 +11,7 @@ const FORMAT = 1
 /** The file is padded to a disk block, so that it can be overwritten in place on a full disk. */
 const LEAST_BYTES = 4096
 
-/** undefined if the file is absent or damaged. @throws {CodedError} CONFLICT if a newer swarmd has written it */
+/** Reads a lineage; undefined if the file is absent or damaged. @throws {CodedError} CONFLICT if a newer swarmd has written it */
 export async function readLineage(path: string): Promise<Lineage | undefined> {
   const text = await textIn(path)
   let value: { readonly format?: unknown } | null
@@ -26,7 +26,7 @@ export async function readLineage(path: string): Promise<Lineage | undefined> {
 }
 
 /**
- * On a full disk, the file is overwritten in place, so that tasks can still start and the volume can still move away.
+ * Stores a lineage. On a full disk, the file is overwritten in place, so that tasks can still start and the volume can still move away.
  * @returns false if there is no such file and no room for one
  */
 export async function writeLineage(path: string, lineage: Lineage): Promise<boolean> {

@@ -10,14 +10,14 @@ import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 
-/** The sender, as the receiver sees it. */
+/** What the receiving node of a transfer uses to talk to the sending node. */
 export interface Sender {
   readonly bytes: Duplex
   changesSince(sinceMs: number): Promise<Changes>
   onProgress(progress: Progress): void
 }
 
-/** The receiver, as the sender sees it. */
+/** What the sending node of a transfer uses to talk to the receiving node. */
 export interface Receiver {
   readonly bytes: Duplex
   onChanges(changes: Changes): void

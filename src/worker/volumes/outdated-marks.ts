@@ -5,7 +5,7 @@ import { lstat, lutimes, rm } from 'node:fs/promises'
 import { orIfAbsent } from './directories.ts'
 import { runProgram } from './program.ts'
 
-/** A time in 1970 that no build tool uses. */
+/** The modification time that marks a file as outdated. It is a time in 1970 that no build tool gives to files. */
 const OUTDATED_SECONDS = 86_399.5
 
 export async function markAllOutdated(directory: string, signal: AbortSignal): Promise<void> {

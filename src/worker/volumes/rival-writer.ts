@@ -5,7 +5,7 @@ import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 
 export interface RunningTask {
-  /** undefined for a container whose assignment this node has lost, so that its mounts are unknown */
+  /** the assigned task; undefined for a container whose assignment this node has lost, so that its mounts are unknown */
   readonly task: Task | undefined
   readonly isStopping: boolean
   readonly isAssigned: boolean

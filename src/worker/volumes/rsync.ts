@@ -8,7 +8,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { runProgram, startProgram } from './program.ts'
 
-/** The first version that compares times in nanoseconds. */
+/** The oldest supported version of rsync: the first that compares file times in nanoseconds. */
 const OLDEST_VERSION = '3.1.3'
 const FILES_VANISHED = 24
 const PARTIAL_TRANSFER = 23
@@ -67,9 +67,9 @@ export async function sendTree(
 }
 
 export interface ReceiveOptions {
-  /** compares the content of all files, whatever their sizes and times are */
+  /** If true, rsync compares the content of all files, whatever their sizes and times are. */
   readonly comparesAll: boolean
-  /** The source may change during the transfer, so files that could not be read are no error. */
+  /** True if the source may change during the transfer. Files that could not be read are then no error. */
   readonly isLive: boolean
   /** relative paths in latin1 that rsync leaves unchanged, unless their folder is deleted */
   readonly skipped?: readonly string[]

@@ -30,7 +30,7 @@ interface EngineVolume {
   readonly Options: Labels | null
 }
 
-/** `directory` is empty if swarmd cannot read the volume's files. */
+/** A volume of the engine. Its `directory` is empty if swarmd cannot read the volume's files. */
 export type CatalogVolume = Omit<FoundVolume, 'sizeBytes'> & { readonly directory: string }
 
 const ANONYMOUS = /^[0-9a-f]{64}$/

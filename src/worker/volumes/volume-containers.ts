@@ -163,7 +163,7 @@ export class VolumeContainers {
     }
   }
 
-  /** Returns false if the container is gone, or not paused. */
+  /** Unpauses a container. Returns false if the container is gone, or not paused. */
   async #unpause(id: string): Promise<boolean> {
     try {
       await this.#engine.docker().getContainer(id).unpause()

@@ -16,7 +16,7 @@ import { readLineage, writeLineage } from './lineage-file.ts'
 import { hasChangedSince } from './recent-files.ts'
 
 export interface MarkedVolume {
-  /** for a kept volume (one that holds replaced data): the original volume's name */
+  /** the volume's name; for a kept volume (one that holds replaced data), the name of the original volume */
   readonly name: string
   readonly directory: string
   readonly isKept: boolean

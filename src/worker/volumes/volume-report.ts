@@ -11,11 +11,14 @@ import type { VolumeContainers } from './volume-containers.ts'
 import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
 import { VolumeSizes } from './volume-sizes.ts'
 
-/** A file that has changed within this time probably changes during the next copy too. */
+/** A file that has changed within this time counts as busy: it will probably change during the next copy too. */
 const BUSY_MS = 300_000
 /** The time limit for finding recently changed files. It is short, because the leader waits only 15 s for the whole list of volumes. */
 const MEASURE_WITHIN_MS = 5_000
-/** The clock is trusted after this time. A machine that boots with a date in the past has usually corrected it by then. */
+/**
+ * The wall clock is trusted when it has run this long without a jump. A machine that boots with a date in the past has usually corrected it
+ * by then.
+ */
 const BELIEVED_AFTER_MS = 300_000
 
 export interface ReportOptions {
@@ -95,8 +98,8 @@ export class VolumeReport {
   }
 
   /**
-   * Updates the lineage's `writtenAt` from the times of the volume's files. Only they show when a writer stopped, for example in a power
-   * cut. A user needs that time to choose between two volumes.
+   * Updates the lineage's `writtenAt` from the times of the volume's files. Only these times show when a writer stopped, for example in a
+   * power cut. A user needs that time to choose between two volumes.
    */
   async #withLastWrite(volume: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
     const { directory, lineage } = volume

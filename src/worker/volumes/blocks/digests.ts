@@ -5,14 +5,17 @@ import { createCipheriv, type KeyObject } from 'node:crypto'
 import type { FileHandle } from 'node:fs/promises'
 import { dataRanges, type Range } from './data-ranges.ts'
 
-/** With smaller blocks, less data would be sent. But containers would be paused for longer, because each digest has a fixed cost. */
+/**
+ * The size of a block. With smaller blocks, less data would be sent. But containers would be paused for longer, because each digest has a
+ * fixed cost.
+ */
 export const BLOCK_BYTES = 64 * 1024
 export const KEY_BYTES = 16
 /** The size of a digest: the block's index in four bytes, followed by the block's AES-GCM tag. */
 export const DIGEST_BYTES = 20
 /** The limit for the digests of one file, which is enough for 256 GiB of data. */
 export const MAX_DIGESTS_BYTES = DIGEST_BYTES * 4 * 1024 * 1024
-/** Computing the digests of this many blocks keeps the main thread busy for about a millisecond. */
+/** The number of blocks in one read. Computing their digests keeps the main thread busy for about a millisecond. */
 const BLOCKS_PER_READ = 64
 const NONCE = Buffer.alloc(12)
 const ZEROS = Buffer.alloc(BLOCK_BYTES)
@@ -61,7 +64,7 @@ export async function* readBlocks(
   }
 }
 
-/** What lies beyond the end of the file is read as zeros. */
+/** Fills `into` from the file, beginning at `position`. Bytes beyond the end of the file are read as zeros. */
 export async function readFully(file: FileHandle, into: Buffer, position: number): Promise<void> {
   for (let at = 0; at < into.length; ) {
     const { bytesRead } = await file.read(into, at, into.length - at, position + at)

@@ -44,7 +44,10 @@ export function malformed(what: string): CodedError {
   return new CodedError('MALFORMED', `the other node has sent ${what}`)
 }
 
-/** One reader and one writer at a time. All methods throw STREAM_LOST, MALFORMED or the signal's reason. */
+/**
+ * Reads and writes frames on a stream. Reads must not overlap, and neither must writes. All methods throw STREAM_LOST, MALFORMED or the
+ * signal's reason.
+ */
 export class Frames {
   readonly #stream: Duplex
   readonly #signal: AbortSignal

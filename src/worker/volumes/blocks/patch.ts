@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { BLOCK_BYTES, type Block, DIGEST_BYTES, isZero } from './digests.ts'
 import { frameOf, malformed } from './frames.ts'
 
-/** Holes are detected in units of this size. */
+/** The size of a page. A page that contains only zeros is not sent, and becomes a hole in the copy. */
 export const PAGE_BYTES = 4096
 /**
  * The arguments with which `find` selects large files. Smaller files are left to rsync, which is just as fast for them. So are files with
@@ -23,7 +23,7 @@ const ZERO_BLOCK = Buffer.alloc(BLOCK_BYTES)
 export interface LargeFile {
   readonly path: string
   readonly sizeBytes: number
-  /** seconds since 1970, with nine decimals */
+  /** the file's modification time in seconds since 1970, with nine decimals */
   readonly modified: string
 }
 
@@ -85,7 +85,7 @@ type Changed = Pick<Block, 'index' | 'data'>
 export class Comparison {
   readonly #theirs: Buffer
   readonly #checksum = new Checksum()
-  /** offset in `#theirs` */
+  /** the offset of the receiver's next digest in `#theirs` */
   #at = 0
 
   constructor(theirs: Buffer) {
@@ -125,7 +125,7 @@ export class Comparison {
   }
 }
 
-/** The runs share memory with the blocks' data. */
+/** Groups consecutive blocks into runs. The runs share memory with the blocks' data. */
 export function runsOf(blocks: readonly Changed[]): readonly Run[] {
   const runs: { readonly position: number; readonly pages: (Buffer | undefined)[] }[] = []
   for (const [at, { index, data }] of blocks.entries()) {

@@ -8,7 +8,7 @@ import { readFully } from './digests.ts'
 import { bytesIn, type Frames } from './frames.ts'
 
 const MAX_BYTES = 4 * 1024 ** 3
-/** Larger than the patch for one batch of `readBlocks` (digests.ts). */
+/** The size of each buffer. It is larger than the patch for one batch of `readBlocks` (digests.ts). */
 const BUFFER_BYTES = 5 * 1024 * 1024
 
 export class Spool {
@@ -35,7 +35,7 @@ export class Spool {
     if (this.#path !== undefined && !fits() && !(await this.#storing)) {
       const full = this.#buffers.reverse()[1]!.subarray(0, this.#filledBytes)
       this.#filledBytes = 0
-      // Whatever is wrong with the disk, the patch can still be sent.
+      // If the write fails for any reason, the data stays in memory, and `flush` sends it.
       this.#storing = this.#store(this.#path, full).catch(() => full)
     }
     if (this.#path === undefined || !fits()) {
