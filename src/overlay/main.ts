@@ -16,7 +16,7 @@ import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from './control/control-protocol.ts'
 import type { ProbeTarget } from './probe/probe-plan.ts'
 import { probe } from './probe/prober.ts'
-import { endRival } from './process/end-rival.ts'
+import { stopUnsupervised } from './process/end-rival.ts'
 import { Holder, PING_EVERY_MS, parentChannel } from './process/holder.ts'
 import { CONTROL_SOCKET, LOCK_SOCKET, PLUGIN_SOCKET, STATE_LOCK_SOCKET } from './process/holder-protocol.ts'
 import { candidates, driverName, lockPath, noFreeInstance, noteInstance, stateLockPath } from './process/instance.ts'
@@ -80,7 +80,7 @@ function newHolder(options: NetOptions, instance: number, log: Log): Holder {
 }
 
 async function start(options: NetOptions, log: Log): Promise<void> {
-  if (options.supervised) await endRival(options.stateDirectory, new SystemClock(), log)
+  if (options.supervised) await stopUnsupervised(options.stateDirectory, new SystemClock(), log)
   for (const instance of await candidates(options.stateDirectory)) {
     const holder = newHolder(options, instance, log)
     const failures = await holder.open('', [

@@ -29,7 +29,7 @@ import { type NetOptions, optionArguments } from './process/net-options.ts'
 import { serveFrom } from './process/raw-socket.ts'
 import { DNS_ADDRESS, dataPlaneConfig, namespacePath } from './records/data-plane-config.ts'
 import { hostIpv6 } from './report/host-facts.ts'
-import { WitnessPost } from './witness/witness-post.ts'
+import { WitnessRunner } from './witness/witness-runner.ts'
 
 export interface NetServerOptions {
   readonly options: NetOptions
@@ -94,7 +94,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   const driver = driverMethods(host, containers)
   const ending = new AbortController()
   const lateIpv6 = runLateIpv6({ host, containers, commands, clock, log }, ending.signal)
-  const witness = new WitnessPost({ stateDirectory, clock, log })
+  const witness = new WitnessRunner({ stateDirectory, clock, log })
   const control = controlMethods({
     dataPlane,
     containers,
@@ -164,7 +164,7 @@ interface ControlParts {
   readonly dataPlane: NodeDataPlane
   readonly containers: EngineContainers
   readonly containerSetup: ContainerSetup
-  readonly witness: WitnessPost
+  readonly witness: WitnessRunner
   readonly holder: HolderLink
   readonly version: () => VersionAnswer
 }

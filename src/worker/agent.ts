@@ -35,7 +35,7 @@ import { DataPlaneLink } from './network/data-plane-link.ts'
 import { DataPlaneReporter } from './network/data-plane-reporter.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { RequestCounter } from './proxy/request-counter.ts'
-import { reportClone, requireNoOtherSelf } from './session/clone-checks.ts'
+import { reportClone, requireNotCloned } from './session/clone-checks.ts'
 import { LeaderContact } from './session/leader-contact.ts'
 import { ManagerPicker } from './session/manager-picker.ts'
 import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts'
@@ -388,7 +388,7 @@ export class Agent {
       this.#restoreManagers(known)
       if (options.startManager) {
         const managers = known.managers.length > 0 ? known.managers : this.managers
-        await requireNoOtherSelf({ ...this.#options, managers }, scope.signal)
+        await requireNotCloned({ ...this.#options, managers }, scope.signal)
         if (scope.signal.aborted) return
         options.startManager()
       }

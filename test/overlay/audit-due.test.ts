@@ -5,13 +5,14 @@ import { type AuditFacts, isAuditDue } from '../../src/overlay/kernel/audit-due.
 
 function dueAfterS(facts: Partial<AuditFacts>): number {
   let elapsedMs = 0
-  while (!isAuditDue({ elapsedMs, calmAudits: 9, isInDoubt: false, hasHostChanged: false, ...facts })) elapsedMs += 1000
+  while (!isAuditDue({ elapsedMs, auditsSinceChange: 9, isInDoubt: false, hasHostChanged: false, ...facts }))
+    elapsedMs += 1000
   return elapsedMs / 1000
 }
 
 t.test('two audits follow a change within two minutes, and then one comes every five', async (t) => {
   t.same(
-    [0, 1, 2].map((calmAudits) => dueAfterS({ calmAudits })),
+    [0, 1, 2].map((auditsSinceChange) => dueAfterS({ auditsSinceChange })),
     [60, 60, 300],
   )
 })

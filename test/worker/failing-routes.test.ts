@@ -1,7 +1,7 @@
 // Which series of answers make a route count as failing, and which end that.
 
 import t from 'tap'
-import { FailingRoutes, ROUTE_LOOK_MS, type Silence, silenceAfter } from '../../src/worker/proxy/failing-routes.ts'
+import { FailingRoutes, ROUTE_POLL_MS, type Silence, silenceAfter } from '../../src/worker/proxy/failing-routes.ts'
 
 const NO_REQUEST: Silence = { answers: 0, givenUp: 0 }
 
@@ -11,7 +11,7 @@ function route(service = 'web') {
   let [good, bad, nowMs] = [0, 0, 0]
   const look = (periods: number, newGood: number, newBad: number): readonly number[] =>
     Array.from({ length: periods }, () => {
-      ;[good, bad, nowMs] = [good + newGood, bad + newBad, nowMs + ROUTE_LOOK_MS]
+      ;[good, bad, nowMs] = [good + newGood, bad + newBad, nowMs + ROUTE_POLL_MS]
       const requests = new Map([
         [2, good],
         [5, bad],
@@ -80,7 +80,7 @@ function statuses(periods: number, requestsOf: (period: number) => readonly Requ
   return Array.from({ length: periods }, (_, period) => {
     silence = requestsOf(period).reduce(silenceAfter, silence)
     const totals = { route: 'http://a.test', service: 'web', requests: new Map(), lastError: 0, silence }
-    failing.observe([totals], period * ROUTE_LOOK_MS, 0)
+    failing.observe([totals], period * ROUTE_POLL_MS, 0)
     return failing.report[0]?.Status ?? 0
   })
 }

@@ -145,7 +145,7 @@ function nodesFor(
 
 /**
  * Returns a function that finds a task on a node that must not write at the same time as this one. The worker enforces the same rule for
- * containers that the managers no longer track (worker/volumes/rival-writer.ts).
+ * containers that the managers no longer track (worker/volumes/conflicting-writer.ts).
  */
 function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[]): (nodeId: string) => Task | undefined {
   const written = mounts.filter((mount) => mount.writes && !mount.isBind)

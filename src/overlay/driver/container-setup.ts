@@ -76,7 +76,7 @@ export class ContainerSetup {
    */
   async restore(): Promise<void> {
     for (const sandbox of new Set([...this.#options.locals()].flatMap((local) => local.sandbox ?? []))) {
-      if (!this.#closed.signal.aborted) await this.#leadQueries(sandbox)
+      if (!this.#closed.signal.aborted) await this.#redirectQueries(sandbox)
     }
   }
 
@@ -90,7 +90,10 @@ export class ContainerSetup {
     this.#options.containers.wake()
     const { prefix, rename } = linkNaming(linkName, hasNamespace(sandbox))
     if (rename !== undefined) this.#setupOf(sandbox).renames.set(endpointId, rename)
-    await Promise.all([this.#leadQueries(sandbox), this.#correctHosts(local, local.networkId === EGRESS_NETWORK_ID)])
+    await Promise.all([
+      this.#redirectQueries(sandbox),
+      this.#correctHosts(local, local.networkId === EGRESS_NETWORK_ID),
+    ])
     return prefix
   }
 
@@ -124,7 +127,7 @@ export class ContainerSetup {
   async left({ sandbox = '', addresses }: LocalAttachment): Promise<void> {
     const setup = this.#setups.get(sandbox)
     if (!setup) return
-    await this.#leadQueries(sandbox)
+    await this.#redirectQueries(sandbox)
     // Remove the addresses of this attachment from the hosts file. The engine cannot, since it does not recognise lines that we corrected.
     const own = addresses.map((address) => `${address}/32`).filter((subnet) => !subnet.includes(':'))
     await setup.hosts?.then((hosts) => hosts && correctHostsFile(hosts.path, own)).catch(() => {})
@@ -156,7 +159,7 @@ export class ContainerSetup {
   }
 
   /** Redirects the container's DNS queries. Resolves when the rules are set, or at once if the namespace does not exist yet. */
-  async #leadQueries(sandbox: string): Promise<void> {
+  async #redirectQueries(sandbox: string): Promise<void> {
     const setup = this.#setupOf(sandbox)
     if (hasNamespace(sandbox)) {
       setup.turn = setup.turn.then(() => this.#setRules(sandbox, setup))
@@ -172,7 +175,7 @@ export class ContainerSetup {
       if (signal.aborted || this.#setups.get(sandbox) !== setup) return
     }
     setup.isAwaited = false
-    await this.#leadQueries(sandbox)
+    await this.#redirectQueries(sandbox)
   }
 
   async #setRules(sandbox: string, setup: SetupState): Promise<void> {

@@ -20,7 +20,7 @@ export interface LateIpv6Options {
   readonly log: Log
 }
 
-const LOOK_MS = 5000
+const POLL_MS = 5000
 const DISABLING = /^net\.ipv6\.conf\..*\.disable_ipv6$/
 
 /** Checks every few seconds for containers that need an IPv6 address and adds it, until the signal aborts. Never rejects. */
@@ -40,7 +40,7 @@ export async function runLateIpv6(options: LateIpv6Options, signal: AbortSignal)
         if (!signal.aborted) log.warn({ endpointId, reason: errorMessage(error) }, 'could not give a container IPv6')
       }
     }
-    await sleep(clock, untilMultipleMs(clock.nowMs(), LOOK_MS), signal)
+    await sleep(clock, untilMultipleMs(clock.nowMs(), POLL_MS), signal)
   }
 }
 

@@ -120,7 +120,7 @@ export class EntryKeeper {
     if (problems.length === 0) this.#refused = new Map()
     else await this.#tryAgain()
     const plugged: Drift[] = []
-    for (const local of plug ? lost : []) plugged.push(await this.#plugAgain(local))
+    for (const local of plug ? lost : []) plugged.push(await this.#restoreLostLink(local))
     return [...plugged, ...(await inSlices(this.#driftSteps(first, known), this.#clock))]
   }
 
@@ -194,7 +194,7 @@ export class EntryKeeper {
   }
 
   /** Gives a running container a new link after its old one was deleted. */
-  async #plugAgain(local: LocalAttachment): Promise<Drift> {
+  async #restoreLostLink(local: LocalAttachment): Promise<Drift> {
     const what = `link ${bridgePort(local.endpointId)} of end point ${local.endpointId}`
     const around = this.#desired.surroundings
     if (bridgeOfLocal(local, around) === undefined || !(await hasSandbox(local))) {

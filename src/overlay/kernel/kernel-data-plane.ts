@@ -26,8 +26,8 @@ import type { Drift } from './drift.ts'
 import { EngineRules } from './engine-rules.ts'
 import { EntryKeeper } from './entry-keeper.ts'
 import { type Command, onHost } from './host-command.ts'
+import { hostFingerprint } from './host-fingerprint.ts'
 import { HostLink } from './host-link.ts'
-import { hostSigns } from './host-signs.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from './host-survey.ts'
 import { DataPlaneNamespace } from './namespace.ts'
 import { RuleKeeper, type Traffic } from './rule-keeper.ts'
@@ -85,8 +85,8 @@ export class KernelDataPlane {
   readonly #mutex = new Mutex()
   #thoroughAtMs = 0
   #auditedAtMs = Number.NEGATIVE_INFINITY
-  /** The result of `hostSigns` after the last audit, to detect later changes of the host's network. */
-  #hostSigns: string | undefined
+  /** The result of `hostFingerprint` after the last audit, to detect later changes of the host's network. */
+  #hostFingerprint: string | undefined
   #survey = hostSurvey('')
   /** The node's address, set once it has been seen on a link of the host. */
   #seenAddress = ''
@@ -94,7 +94,7 @@ export class KernelDataPlane {
   #watching = false
   #repairs = 0
   /** audits since the last change or repair */
-  #calmAudits = 0
+  #auditsSinceChange = 0
   #closed = false
 
   constructor(settings: KernelDataPlaneOptions) {
@@ -140,7 +140,7 @@ export class KernelDataPlane {
         void this.#checkAgain(
           () => true,
           async (repair) => {
-            await this.#lookAtHost()
+            await this.#surveyHost()
             await repair.host()
           },
         ),
@@ -202,7 +202,7 @@ export class KernelDataPlane {
    */
   apply(state: DesiredState, changed: readonly DataPlaneKey[] | undefined): Promise<void> {
     return this.#mutex.run(async () => {
-      this.#calmAudits = 0
+      this.#auditsSinceChange = 0
       const startedMs = this.#clock.nowMs()
       const before = this.#state.self
       const mtuBefore = this.#desired.surroundings.underlayMtu
@@ -225,7 +225,7 @@ export class KernelDataPlane {
    */
   attach(local: LocalAttachment): Promise<{ readonly device: string; readonly mtu: number }> {
     return this.#mutex.run(async () => {
-      this.#calmAudits = 0
+      this.#auditsSinceChange = 0
       const around = this.#desired.surroundings
       if (bridgeOfLocal(local, around) === undefined) {
         throw new CodedError('NETWORK_UNKNOWN', `this node does not know network ${local.networkId}`, {
@@ -307,7 +307,7 @@ export class KernelDataPlane {
    * ends the count if there was no call since the previous audit.
    */
   async traffic(taskId: string): Promise<Traffic> {
-    this.#calmAudits = 0
+    this.#auditsSinceChange = 0
     const counted = await this.#mutex.run(() => this.#rules.count(this.#state, taskId, this.#locals))
     // Read the traffic outside `#mutex`, so that changes do not have to wait while many tasks stop.
     return this.#rules.traffic(counted)
@@ -315,14 +315,14 @@ export class KernelDataPlane {
 
   /** Whether it is time for an audit (see audit-due.ts). This check costs almost nothing, while an audit starts about 20 programs. */
   get isAuditDue(): boolean {
-    const signs = this.#readHostSigns()
+    const signs = this.#readHostFingerprint()
     const isBlind = signs === undefined || !this.#watcher.isComplete
     const hasFailed = this.#suspicious || this.#entries.hasRefused || this.#hostLink.firewallProblem !== ''
     return isAuditDue({
       elapsedMs: this.#clock.nowMs() - this.#auditedAtMs,
-      calmAudits: this.#calmAudits,
+      auditsSinceChange: this.#auditsSinceChange,
       isInDoubt: isBlind || hasFailed || this.#engineRules.isInDoubt,
-      hasHostChanged: signs !== this.#hostSigns,
+      hasHostChanged: signs !== this.#hostFingerprint,
     })
   }
 
@@ -330,13 +330,13 @@ export class KernelDataPlane {
    * Compares the kernel with the desired state, repairs the differences and returns them. The Watcher notices most damage earlier.
    */
   async audit(): Promise<readonly Drift[]> {
-    this.#calmAudits++
+    this.#auditsSinceChange++
     await this.#mutex.run(() => this.#rules.forgetDrained(this.#state, this.#locals))
     const repair = this.#repairParts(false)
     // each part takes the mutex separately, so that changes and starting containers can run between the parts
     for (const part of repair.parts) await this.#mutex.run(async () => (this.#closed ? undefined : part()))
     this.#auditedAtMs = this.#clock.nowMs()
-    this.#hostSigns = this.#readHostSigns()
+    this.#hostFingerprint = this.#readHostFingerprint()
     return repair.found()
   }
 
@@ -364,14 +364,14 @@ export class KernelDataPlane {
     await commands.host('ip', ['netns', 'del', config.namespace])
   }
 
-  #readHostSigns(): string | undefined {
-    return this.#ownNamespace ? hostSigns(this.#settings.hostNames) : undefined
+  #readHostFingerprint(): string | undefined {
+    return this.#ownNamespace ? hostFingerprint(this.#settings.hostNames) : undefined
   }
 
   readonly #locals = (): Iterable<LocalAttachment> => this.#desired.locals.values()
 
   #afterLoss(): Promise<void> {
-    this.#calmAudits = 0
+    this.#auditsSinceChange = 0
     this.#suspicious = true
     return this.#checkAgain(() => this.#suspicious)
   }
@@ -424,7 +424,7 @@ export class KernelDataPlane {
     const base = async () => {
       renamed = await this.#namespace.ensure()
       if (renamed) notes.push(`namespace ${this.#config.namespace}`)
-      const looked = this.#lookAtHost().then(() => this.#settings.look(this.#survey))
+      const looked = this.#surveyHost().then(() => this.#settings.look(this.#survey))
       const [damage] = await Promise.all([load ? [] : this.#damage(), looked])
       notes.push(...(await this.#settings.dataPlane()), ...damage)
       if (load) await this.#hostLink.renew()
@@ -462,7 +462,7 @@ export class KernelDataPlane {
   }
 
   /** Reads the host's links and addresses. If the tunnels need another source address now, the next repair recreates the tunnels. */
-  async #lookAtHost(): Promise<void> {
+  async #surveyHost(): Promise<void> {
     this.#survey = hostSurvey(succeed(await this.#commands.host('ip', SURVEY_ARGS), "cannot read the host's addresses"))
     const { self } = this.#state
     if (self && deviceWith(this.#survey.addresses, self.address) !== undefined) this.#seenAddress = self.address
@@ -477,7 +477,7 @@ export class KernelDataPlane {
 
   #logRepairs(drift: readonly Drift[]): void {
     if (drift.length === 0) return
-    this.#calmAudits = 0
+    this.#auditsSinceChange = 0
     this.#repairs += drift.length
     const what = drift.slice(0, 10).map((one) => `${one.kind}: ${one.what}`)
     const fields = { what, count: drift.length, repairs: this.#repairs }

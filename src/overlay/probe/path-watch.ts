@@ -93,7 +93,7 @@ export class PathWatch {
   readonly #deadOfPeers = new Map<string, readonly string[]>()
   #ownDead: readonly string[] = []
   /** Number of notices that must still be sent about the last change of `#ownDead`. */
-  #untold = 0
+  #pendingNotices = 0
   #findings = NO_FINDINGS
   #isOutdated = true
   #roundAtMs = 0
@@ -141,7 +141,7 @@ export class PathWatch {
     if (!message) return
     if (message.kind === 'echo') this.#onEcho(message)
     else this.#onNotice(message)
-    if (this.#isHurried !== this.#hasHurry) this.#wait(this.#hasHurry)
+    if (this.#isHurried !== this.#hasPendingWork) this.#wait(this.#hasPendingWork)
   }
 
   stop(): void {
@@ -149,8 +149,8 @@ export class PathWatch {
     this.#timer = undefined
   }
 
-  get #hasHurry(): boolean {
-    return this.#open.size + this.#inDoubt.size + this.#untold > 0
+  get #hasPendingWork(): boolean {
+    return this.#open.size + this.#inDoubt.size + this.#pendingNotices > 0
   }
 
   #wait(isHurried: boolean): void {
@@ -172,7 +172,7 @@ export class PathWatch {
       this.#probe(isRound)
       this.#spread(suspects)
     }
-    this.#wait(isAble && this.#hasHurry)
+    this.#wait(isAble && this.#hasPendingWork)
     this.#publish()
   }
 
@@ -228,10 +228,10 @@ export class PathWatch {
   }
 
   #spread(suspects: readonly number[]): void {
-    if (suspects.length === 0 && this.#untold === 0) return
+    if (suspects.length === 0 && this.#pendingNotices === 0) return
     const told = this.#peersFrom(this.#noticeTurn, PER_STEP)
     this.#noticeTurn += told.length
-    this.#untold = Math.max(0, this.#untold - told.length)
+    this.#pendingNotices = Math.max(0, this.#pendingNotices - told.length)
     for (const peer of told.map(peerOf)) this.#tell(peer, { suspects })
   }
 
@@ -294,7 +294,7 @@ export class PathWatch {
     for (const nodeId of this.#deadOfPeers.keys())
       if (nodeId === state.self?.nodeId || !state.peers.get(nodeId)?.answersProbes) this.#deadOfPeers.delete(nodeId)
     const dead = deadTasksOf(state, this.#options.locals())
-    if (!isDeepStrictEqual(dead, this.#ownDead)) this.#untold = 2 * this.#peers.length
+    if (!isDeepStrictEqual(dead, this.#ownDead)) this.#pendingNotices = 2 * this.#peers.length
     this.#ownDead = dead
   }
 

@@ -13,7 +13,7 @@ const END_TIMEOUT_MS = 20_000
 const POLL_MS = 100
 
 /** Resolves when no other swarmd-net has this state directory, or after a timeout. Traffic continues meanwhile. */
-export async function endRival(stateDirectory: string, clock: Clock, log: Log): Promise<void> {
+export async function stopUnsupervised(stateDirectory: string, clock: Clock, log: Log): Promise<void> {
   const told = new Set<number>()
   await poll(clock, { everyMs: POLL_MS, withinMs: END_TIMEOUT_MS }, async () => {
     const pids = await lockHolders(stateDirectory)

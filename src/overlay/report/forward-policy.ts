@@ -55,7 +55,7 @@ type Outcome = 'passes' | 'dropped' | 'returns'
 /** Returns a problem for each of the administrator's forward chains that drops the data plane's packets. Never rejects. */
 export async function forwardProblems(command: Command, host: Host): Promise<readonly DataPlaneProblem[]> {
   const { hostLink, address } = host
-  const chains = (await listed(command, 'chains')).flatMap(({ chain }) => (chain && isOwners(chain) ? [chain] : []))
+  const chains = (await listed(command, 'chains')).flatMap(({ chain }) => (chain && isAdminChain(chain) ? [chain] : []))
   const links = chains.length > 0 ? await outerLinks(command, address) : []
   const problems: DataPlaneProblem[] = []
   for (const chain of chains) {
@@ -103,7 +103,7 @@ function forwardLosses(
  * Whether this is a forward chain that the administrator maintains. Chains of iptables and firewalld do not count, since swarmd-net adds
  * its accept rules to those itself.
  */
-function isOwners({ family, table, name, hook }: Chain): boolean {
+function isAdminChain({ family, table, name, hook }: Chain): boolean {
   const isOfIptables = family === 'ip' && name === 'FORWARD' && ['filter', 'mangle', 'security'].includes(table)
   const isKnown = isOfIptables || table === 'firewalld' || /^swarmctl\d*$/.test(table)
   return hook === 'forward' && (family === 'inet' || family === 'ip') && !isKnown

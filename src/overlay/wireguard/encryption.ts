@@ -128,7 +128,7 @@ export class Encryption {
     this.#self = state.self
     this.#peers = peers
     this.#needed = needed
-    if (left) await this.#mutex.run(() => this.#startAnew())
+    if (left) await this.#mutex.run(() => this.#resetKeys())
     // most changes do not affect the tunnels: then this only waits for a repair that is already running
     await (same ? this.#mutex.idle() : this.#mutex.run(() => this.#reconcile()))
   }
@@ -338,7 +338,7 @@ export class Encryption {
   }
 
   /** Replaces all keys after the node has left its cluster, since the nodes of that cluster still know the old ones. */
-  async #startAnew(): Promise<void> {
+  async #resetKeys(): Promise<void> {
     if (this.#driver) await this.#keep([makeKey(1)])
   }
 

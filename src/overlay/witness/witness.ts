@@ -30,9 +30,9 @@ export interface WitnessOptions {
   readonly log: Log
 }
 
-const LOOK_MS = 100
+const POLL_MS = 100
 /** Poll interval after the leader has stopped waiting for this node. Polling then only updates the list of ended tasks. */
-const LATE_LOOK_MS = 1_000
+const LATE_POLL_MS = 1_000
 /**
  * How long the witness may be silent before the leader considers the machine gone, as a fraction of the heartbeat period. The time is short
  * because, while swarmd is stopped, silence is more likely caused by a power-off than by a network partition.
@@ -44,7 +44,7 @@ const SILENCE_SHARE = 0.6
  */
 const SILENCE_WITHOUT_ENGINE_MS = 2_000
 /** When the machine shuts down, this process waits at most this long for the leader to acknowledge that report before it exits. */
-const LAST_WORD_MS = 2_000
+const FINAL_REPORT_MS = 2_000
 
 export class Witness {
   readonly #options: WitnessOptions
@@ -58,7 +58,11 @@ export class Witness {
   constructor(options: WitnessOptions) {
     this.#options = options
     this.#endMs = options.clock.nowMs() + PLANNED_STOP_MS
-    this.#link = new WitnessLink({ ...options, managers: options.order.managers, testimony: () => this.#testimony() })
+    this.#link = new WitnessLink({
+      ...options,
+      managers: options.order.managers,
+      testimony: () => this.#currentReport(),
+    })
   }
 
   /** Runs until `dismiss` or `close`, or until nothing is left to watch. */
@@ -71,7 +75,7 @@ export class Witness {
       await this.#look()
       const isLate = clock.nowMs() >= this.#endMs
       if (isLate && (this.#isShutDown || this.#observation.ended.length === order.containers.length)) break
-      await sleep(clock, isLate ? LATE_LOOK_MS : LOOK_MS, signal)
+      await sleep(clock, isLate ? LATE_POLL_MS : POLL_MS, signal)
     }
     await reporting
   }
@@ -95,10 +99,10 @@ export class Witness {
     if (this.#over.signal.aborted) return
     if (!this.#isShutDown) {
       // The engine may have been told to stop at the same time as swarmd-net. Wait two polls, so that `#observation` can show it.
-      await sleep(clock, 2 * LOOK_MS)
+      await sleep(clock, 2 * POLL_MS)
       if (this.#observation.engine === 'gone' || (await machine.isShuttingDown())) this.#shutDown()
     }
-    if (this.#isShutDown) await this.#link.isHeard(LAST_WORD_MS)
+    if (this.#isShutDown) await this.#link.isHeard(FINAL_REPORT_MS)
     this.dismiss()
   }
 
@@ -123,7 +127,7 @@ export class Witness {
     this.#link.changed()
   }
 
-  #testimony(): { readonly testimony: WitnessReport; readonly silenceMs: number } | undefined {
+  #currentReport(): { readonly testimony: WitnessReport; readonly silenceMs: number } | undefined {
     const { order, clock } = this.#options
     const graceMs = this.#endMs - clock.nowMs()
     if (graceMs <= 0) return undefined

@@ -3,7 +3,7 @@
 import type { Network, Task } from '../../api/objects.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import type { EngineClient } from './engine-client.ts'
-import { partNameBeside } from './part-names.ts'
+import { fallbackPartName } from './part-names.ts'
 import { belongsTo } from './stranded.ts'
 
 export interface AttachedContainer {
@@ -75,7 +75,7 @@ export function idsByPartName(networks: ReadonlyMap<string, Network>): ReadonlyM
   return new Map(
     [...networks.values()].flatMap(({ id, spec: { Name = '' } }) => [
       [Name, id],
-      [partNameBeside(Name, id), id],
+      [fallbackPartName(Name, id), id],
     ]),
   )
 }

@@ -39,7 +39,7 @@ const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'ki
  * Intervals at which a starting container is inspected for failed health checks. Polling is cheaper than events here: the only event for a
  * failed check is `exec_die`, which also fires for every check of every healthy container.
  */
-const CHECK_LOOK_MS = { first: 2_000, max: 15_000 }
+const HEALTH_POLL_MS = { first: 2_000, max: 15_000 }
 
 export class ContainerTracker {
   readonly #engine: EngineClient
@@ -49,7 +49,7 @@ export class ContainerTracker {
   readonly #clock: Clock
   readonly #known = new Map<string, Known>()
   /** the newest unfinished inspection of each container */
-  readonly #looks = new Map<string, Promise<ObservedContainer | undefined>>()
+  readonly #inspections = new Map<string, Promise<ObservedContainer | undefined>>()
   readonly #starting = new Set<string>()
   readonly #stopping = new Set<string>()
   /** Ids of the containers for which an `oom` event has arrived. A busy engine can send that event and still leave `OOMKilled` false. */
@@ -57,7 +57,7 @@ export class ContainerTracker {
   /** ids of tasks whose container is being created by this process, with the container's id once its event has arrived */
   readonly #making = new Map<string, string | undefined>()
   /** timers for the next inspection of containers that wait for their first successful health check */
-  readonly #checkLooks = new Map<string, Timer>()
+  readonly #checkTimers = new Map<string, Timer>()
   /** Inspects a container and reports its state to the watcher. Set only while the engine's events are being read. */
   #tell: ((containerId: string) => void) | undefined
   #count = 0
@@ -154,14 +154,14 @@ export class ContainerTracker {
 
   /** Inspects a container after the earlier inspections have ended; undefined if it does not exist. */
   inspect(containerId: string): Promise<ObservedContainer | undefined> {
-    const before = this.#looks.get(containerId)
+    const before = this.#inspections.get(containerId)
     const look = (async () => {
       await before?.catch(() => {}) // the caller of the earlier inspection gets its error
       return this.#look(containerId)
     })()
-    this.#looks.set(containerId, look)
+    this.#inspections.set(containerId, look)
     const done = () => {
-      if (this.#looks.get(containerId) === look) this.#looks.delete(containerId)
+      if (this.#inspections.get(containerId) === look) this.#looks.delete(containerId)
     }
     look.then(done, done)
     return look
@@ -179,7 +179,7 @@ export class ContainerTracker {
         return undefined
       }
       this.#known.set(containerId, { container, seen })
-      if (!this.#checkLooks.has(containerId)) this.#followChecks(containerId, 0)
+      if (!this.#checkTimers.has(containerId)) this.#followChecks(containerId, 0)
       return container
     } catch (error) {
       if (!isEngineError(error, 404)) throw error
@@ -193,13 +193,13 @@ export class ContainerTracker {
       const container = this.#known.get(containerId)?.container
       return container?.state === 'running' && container.health === 'starting'
     }
-    this.#checkLooks.delete(containerId)
+    this.#checkTimers.delete(containerId)
     if (!this.#tell || !awaitsCheck()) return
-    const timer = this.#clock.setTimer(backoffMs(CHECK_LOOK_MS, looks), () => {
+    const timer = this.#clock.setTimer(backoffMs(HEALTH_POLL_MS, looks), () => {
       if (awaitsCheck()) this.#tell?.(containerId)
       this.#followChecks(containerId, looks + 1)
     })
-    this.#checkLooks.set(containerId, timer)
+    this.#checkTimers.set(containerId, timer)
   }
 
   /**
@@ -235,8 +235,8 @@ export class ContainerTracker {
       throw new CodedError('ENGINE_UNAVAILABLE', 'the engine closed its stream of events', { retryable: true })
     } finally {
       this.#tell = undefined
-      for (const timer of this.#checkLooks.values()) timer.cancel()
-      this.#checkLooks.clear()
+      for (const timer of this.#checkTimers.values()) timer.cancel()
+      this.#checkTimers.clear()
       events.destroy()
       await reading.ended.catch(() => {}) // `destroy` causes an error here, and any other error was already thrown above
     }
@@ -308,7 +308,7 @@ export class ContainerTracker {
         watcher.onGone({ taskId, containerId })
       }
       // If an inspection of the container is unfinished, report the removal after its result.
-      const look = this.#looks.get(containerId)
+      const look = this.#inspections.get(containerId)
       if (look) look.then(gone, gone)
       else gone()
       return

@@ -143,7 +143,7 @@ export class DockerExecutor implements Executor {
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
   /**
-   * Ids of tasks that are only on overlay networks. Their containers have at most one gateway, so they need no `#joinOthers` after their
+   * Ids of tasks that are only on overlay networks. Their containers have at most one gateway, so they need no `#adaptToOtherNetworks` after their
    * start.
    */
   readonly #withOneGateway = new Set<string>()
@@ -402,7 +402,7 @@ export class DockerExecutor implements Executor {
         this.#tracker.inspect(containerId),
         this.#networkFiles
           .started(taskId, containerId)
-          .then(() => (this.#withOneGateway.has(taskId) ? undefined : this.#joinOthers(taskId, containerId))),
+          .then(() => (this.#withOneGateway.has(taskId) ? undefined : this.#adaptToOtherNetworks(taskId, containerId))),
       ])
       if (!now) throw taskFailed('starting container failed: the container is gone')
       this.#processes.runs(now) // lets `#processes` learn now, while the container runs, whether /proc shows it
@@ -423,7 +423,7 @@ export class DockerExecutor implements Executor {
    * Adds the started container's own addresses to its hosts file, and routes its replies on published ports (ingress-replies.ts). Both need
    * the addresses that the engine has chosen at the start on networks other than overlays.
    */
-  async #joinOthers(taskId: string, containerId: string): Promise<void> {
+  async #adaptToOtherNetworks(taskId: string, containerId: string): Promise<void> {
     try {
       const { NetworkSettings } = await this.#inspect(containerId)
       await this.#networkFiles.addOwnAddresses(taskId, NetworkSettings.Networks ?? {})

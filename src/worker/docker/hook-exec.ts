@@ -25,7 +25,7 @@ interface ExecState {
   readonly ExitCode: number | null
 }
 
-const LOOK_MS = 200
+const POLL_MS = 200
 
 /**
  * @param known.execId the exec of an earlier attempt; undefined if there was none
@@ -58,7 +58,7 @@ export async function runExec(
       // 409: the container is paused, which happens briefly while one of its volumes is copied.
       if (!isEngineError(error, 409)) throw error
     }
-    await sleep(clock, LOOK_MS, signal)
+    await sleep(clock, POLL_MS, signal)
   }
   throw stepAborted()
 }

@@ -15,7 +15,7 @@ import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import { apiRank } from './engine-features.ts'
 import { nodeLocalFields } from './node-local-part.ts'
-import { clusterNameOf, partNameBeside } from './part-names.ts'
+import { clusterNameOf, fallbackPartName } from './part-names.ts'
 import type { LocalNetwork } from './task-networks.ts'
 
 interface InspectedContainer extends NamedContainer {
@@ -236,7 +236,7 @@ export class LocalNetworks {
     // that old network, unless containers on it are still stopping; the new network then gets another name.
     if (holder) await this.#removeUnused(holder.Id)
     if (await this.#create(network, name)) return name
-    const beside = partNameBeside(name, id)
+    const beside = fallbackPartName(name, id)
     if (await this.#create(network, beside)) return beside
     throw taskFailed(`network with name ${beside} already exists`)
   }

@@ -12,7 +12,7 @@ import type { DockerExecutor } from './docker-executor.ts'
 import type { EngineClient, EventFilters } from './engine-client.ts'
 import { GatewayBridge } from './gateway-bridge.ts'
 import { lines } from './lines.ts'
-import { belongsTo, type EngineNetworks, lostNetworks, missesRestart, networkNeedsFor } from './stranded.ts'
+import { belongsTo, type EngineNetworks, hasStoppedRestarting, lostNetworks, networkNeedsFor } from './stranded.ts'
 
 export interface NetworkKeeperOptions {
   readonly engine: EngineClient
@@ -48,7 +48,7 @@ interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettin
   readonly HostConfig: { readonly NetworkMode: string; readonly RestartPolicy: { readonly Name: string } }
 }
 
-const LOOK_MS = 60_000
+const POLL_MS = 60_000
 /** Delay after an error, and after an event, so that a burst of events causes one check. */
 const SOON_MS = 3000
 const EVENTS: EventFilters = { type: ['network'], event: ['prune', 'destroy', 'disconnect'] }
@@ -76,7 +76,7 @@ export class NetworkKeeper {
     while (!signal.aborted) {
       this.#soon = new AbortController()
       this.#now = new AbortController()
-      if (await this.#look(undefined, signal)) await sleep(clock, LOOK_MS, signal, this.#soon.signal)
+      if (await this.#look(undefined, signal)) await sleep(clock, POLL_MS, signal, this.#soon.signal)
       await sleep(clock, SOON_MS, signal, this.#now.signal)
     }
     await following
@@ -182,7 +182,7 @@ export class NetworkKeeper {
         restored++
       }
       const isWhole = restored > 0 && restored === lost.length
-      if (isWhole && missesRestart(container.State.Error, container.HostConfig.RestartPolicy.Name))
+      if (isWhole && hasStoppedRestarting(container.State.Error, container.HostConfig.RestartPolicy.Name))
         await engine.docker(signal).getContainer(id).start()
     } finally {
       executor.release(holder)

@@ -2,7 +2,7 @@
 // of the engine already has that name.
 
 /** The name for the engine network if the cluster network's own name is already taken on this engine. */
-export function partNameBeside(name: string, networkId: string): string {
+export function fallbackPartName(name: string, networkId: string): string {
   return `${name}.${networkId}`
 }
 

@@ -61,6 +61,6 @@ export function networkNeedsFor(
 }
 
 /** Whether the engine has stopped restarting the container because of a lost network. The engine gives up after one failed start. */
-export function missesRestart(error: string, restartPolicy: string): boolean {
+export function hasStoppedRestarting(error: string, restartPolicy: string): boolean {
   return /network \S+ not found/.test(error) && restartPolicy !== '' && restartPolicy !== 'no'
 }

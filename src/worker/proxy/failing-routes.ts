@@ -27,7 +27,7 @@ export interface Silence {
   readonly givenUp: number
 }
 
-export const ROUTE_LOOK_MS = 10_000
+export const ROUTE_POLL_MS = 10_000
 /** A route is evaluated over its last minute. With little traffic, the window extends to its last 50 requests, up to `maxMs`. */
 const WINDOW = { ms: 60_000, requests: 50, maxMs: 15 * 60_000 } as const
 /**
@@ -39,13 +39,13 @@ const FAILING = { share: 0.2, errors: 10, periods: 5 } as const
  * A failing route has recovered when it has had no period with many errors for `ms`, and has served so many requests since that its former
  * error rate would have caused `errors` errors.
  */
-const RECOVERY = { errors: 5, ms: 2 * ROUTE_LOOK_MS } as const
+const RECOVERY = { errors: 5, ms: 2 * ROUTE_POLL_MS } as const
 /**
  * A failing route is no longer reported this long after its last period with many errors. This applies to a route that gets too few
  * requests to show that it has recovered.
  */
 const SILENCE_MS = 5 * 60_000
-const NEWS_PERCENT = 20
+const MIN_CHANGE_PERCENT = 20
 /**
  * A request counts as hanging if its client abandons it after a time in this range. Earlier, the user has simply left; later, the request
  * may have been a long poll.
@@ -74,7 +74,7 @@ export class FailingRoutes {
   }
 
   /**
-   * Evaluates the counts of all routes. Call this every ROUTE_LOOK_MS.
+   * Evaluates the counts of all routes. Call this every ROUTE_POLL_MS.
    * @param nowMs the time on the monotonic clock
    */
   observe(all: readonly RouteTotals[], nowMs: number, wallMs: number): void {
@@ -139,7 +139,7 @@ function nextTrack(known: Track | undefined, counts: RouteTotals, nowMs: number,
     Percent: Math.max(100 * FAILING.share, Math.round((100 * sum.errors) / sum.requests)),
     Since: failing?.report.Since ?? formatTime(wallMs - (nowMs - bad[0]!.atMs)),
   }
-  const isOld = failing && Math.abs(fresh.Percent - failing.report.Percent) < NEWS_PERCENT
+  const isOld = failing && Math.abs(fresh.Percent - failing.report.Percent) < MIN_CHANGE_PERCENT
   return { total, periods, failing: { report: isOld ? failing.report : fresh, badMs: nowMs, goodSince: 0 } }
 }
 

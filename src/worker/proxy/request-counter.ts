@@ -8,7 +8,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type LoggedRequest, parseLogLine, statusOf } from './caddy-access-log.ts'
-import { FailingRoutes, ROUTE_LOOK_MS, type Silence, silenceAfter } from './failing-routes.ts'
+import { FailingRoutes, ROUTE_POLL_MS, type Silence, silenceAfter } from './failing-routes.ts'
 import { RollingLog } from './rolling-log.ts'
 
 export interface RequestCounterOptions {
@@ -71,11 +71,11 @@ export class RequestCounter {
       if (problem && problem !== this.#problem)
         log.warn({ reason: problem }, 'could not count the requests of the proxy')
       this.#problem = problem
-      if (!isScraped || clock.nowMs() - evaluatedMs >= ROUTE_LOOK_MS) {
+      if (!isScraped || clock.nowMs() - evaluatedMs >= ROUTE_POLL_MS) {
         evaluatedMs = clock.nowMs()
         this.#failing.observe(this.counts, evaluatedMs, clock.wallMs())
       }
-      await sleep(clock, isScraped ? POLL_MS : ROUTE_LOOK_MS, signal)
+      await sleep(clock, isScraped ? POLL_MS : ROUTE_POLL_MS, signal)
     }
     for (const one of this.#logs.values()) await one?.close()
   }

@@ -43,7 +43,7 @@ export function cloneError(nodeId: string): CodedError {
  * manager, there is no other leader that could refuse its clone.
  * @throws {CodedError} NODE_CLONED
  */
-export async function requireNoOtherSelf(options: CloneCheckOptions, signal: AbortSignal): Promise<void> {
+export async function requireNotCloned(options: CloneCheckOptions, signal: AbortSignal): Promise<void> {
   const { nodeId, managers } = options
   const own = (all: readonly ManagerAddress[]): ManagerAddress | undefined => all.find((one) => one.nodeId === nodeId)
   const remembered = own(managers)

@@ -38,9 +38,9 @@ const SHARE_OF_RETURN = { pause: 0.4, timeout: 0.8 } as const
  * managers disagree about the leader.
  */
 const QUICK_REDIRECTS = 2
-const ROUNDS_PER_QUESTION = 4
+const FOLLOWER_ROUND_EVERY = 4
 /** Only this many rounds skip managers with a standby connection, because such a connection may have broken unnoticed. */
-const TRUSTING_ROUNDS = 2
+const ROUNDS_WITHOUT_STANDBYS = 2
 /** The timeout for the leader's answer grows by this much per node, since all nodes may be ahead of this worker in the leader's queue. */
 const TIMEOUT_MS_PER_NODE = 10
 
@@ -168,7 +168,7 @@ export class ManagerPicker {
     const beginsRound = this.#round.length === 0
     const manager = this.#take(callers)
     if (!manager) return undefined
-    if (this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy: false }
+    if (this.#rounds % FOLLOWER_ROUND_EVERY === 0) return { manager, delayMs: this.#pauseMs(), isBusy: false }
     const leaderOnly = { timeoutMs: this.#timeoutMs }
     return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy: false, leaderOnly }
   }
@@ -184,7 +184,7 @@ export class ManagerPicker {
       const all = [...order.filter((manager) => !isLost(manager)), ...order.filter(isLost)]
       this.#avoid = ''
       const silent = all.filter(({ address }) => !callers.some((caller) => caller.address === address))
-      this.#round = ++this.#rounds <= TRUSTING_ROUNDS && silent.length > 0 ? silent : all
+      this.#round = ++this.#rounds <= ROUNDS_WITHOUT_STANDBYS && silent.length > 0 ? silent : all
     }
     return this.#round.shift()
   }

@@ -150,7 +150,7 @@ export class SessionKeeper {
       welcomeTimeoutMs: picker.timeoutMs,
       goodbye,
       isFenced,
-      wouldBeCalled: () => this.#standbys.isComplete,
+      hasAllStandbys: () => this.#standbys.isComplete,
       onWelcome: (message) => {
         welcome = message
         this.#current = { session, manager, via }

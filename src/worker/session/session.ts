@@ -54,7 +54,7 @@ export interface SessionOptions {
    * Whether a new leader would announce itself on a standby connection. If so, the worker needs no answers to its heartbeats to detect the
    * loss of this leader.
    */
-  readonly wouldBeCalled: () => boolean
+  readonly hasAllStandbys: () => boolean
   readonly onWelcome: (welcome: Welcome) => void
   readonly onMessage: (message: AgentMessage) => void
   /** Called when the manager has answered a heartbeat. */
@@ -248,7 +248,7 @@ export class Session {
     // Use the real clock, which also counts stalls of this process, because the leader's timeout keeps running during a stall.
     this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
-      if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {
+      if (this.#quiet.left-- > 0 && this.#options.hasAllStandbys()) {
         this.send({ kind: 'heartbeat', sequence, takesPace: true, quiet: true, wallMs: this.#options.clock.wallMs() })
         if (!this.signal.aborted) this.#rest(this.#quiet.pauseMs)
         return

@@ -12,12 +12,12 @@ export type StatusMessage = Extract<WorkerMessage, { kind: 'status' }>
 const STATUS_BATCH_MAX = 500
 
 /** Transitional states, which may be skipped because managers do not wait for them. READY is not in this list: managers do wait for it. */
-const PASSING: ReadonlySet<TaskState> = new Set(['accepted', 'preparing', 'starting'])
+const TRANSITIONAL: ReadonlySet<TaskState> = new Set(['accepted', 'preparing', 'starting'])
 /**
  * A transitional state is reported only if it lasts this long. An idle engine creates and starts a container faster, so usually none is
  * reported.
  */
-const PASSING_MS = 500
+const TRANSITIONAL_MS = 500
 
 interface Pending {
   readonly status: TaskStatus
@@ -31,8 +31,8 @@ export class StatusOutbox {
 
   /** Queues a task's status. @returns when it is due to be sent, unless a newer status replaces it */
   add(taskId: string, status: TaskStatus, nowMs: number): number {
-    const isPassing = PASSING.has(status.state) && status.error === ''
-    const dueMs = isPassing ? nowMs + PASSING_MS : nowMs
+    const isTransitional = TRANSITIONAL.has(status.state) && status.error === ''
+    const dueMs = isTransitional ? nowMs + TRANSITIONAL_MS : nowMs
     this.#pending.delete(taskId)
     this.#pending.set(taskId, { status, dueMs })
     return dueMs

@@ -41,7 +41,7 @@ interface Failure {
   readonly reason: string
 }
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** Timeout for the engine's first answer. It must be short: managers wait little more than twice as long for a crashed worker to return. */
 const FIRST_ANSWER_MS = 5_000
 const SILENT = `no answer within ${OUTAGE_MS / 1000}s`
@@ -88,7 +88,7 @@ export class EngineWatch {
     const { clock } = this.#options
     let timer: Timer | undefined
     const lookLater = (): void => {
-      timer = clock.setTimer(untilMultipleMs(clock.nowMs(), LOOK_MS), () => {
+      timer = clock.setTimer(untilMultipleMs(clock.nowMs(), POLL_MS), () => {
         lookLater()
         this.#look()
       })
@@ -125,9 +125,9 @@ export class EngineWatch {
     const asked = this.#options.ask()
     try {
       const answer = await this.#within(FIRST_ANSWER_MS, asked)
-      return answer ?? this.#goOnWithout(SILENT, FIRST_ANSWER_MS) ?? (await asked)
+      return answer ?? this.#startWithoutEngine(SILENT, FIRST_ANSWER_MS) ?? (await asked)
     } catch (error) {
-      const stored = this.#goOnWithout(errorMessage(error), 0)
+      const stored = this.#startWithoutEngine(errorMessage(error), 0)
       if (!stored) throw error
       return stored
     }
@@ -137,7 +137,7 @@ export class EngineWatch {
    * Lets the worker start although the engine does not answer: returns the stored description if a container still runs. Otherwise, as
    * after a reboot, returns undefined; the node then opens no session, and managers count it as down.
    */
-  #goOnWithout(reason: string, awayMs: number): NodeDescription | undefined {
+  #startWithoutEngine(reason: string, awayMs: number): NodeDescription | undefined {
     const { executor, clock, log } = this.#options
     const containers = this.#tasks?.lastKnown().flatMap((known) => reportedContainer(known) ?? []) ?? []
     if (!this.#stored || !containers.some((one) => executor.runs(one))) return undefined

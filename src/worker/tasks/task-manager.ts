@@ -26,8 +26,8 @@ import {
 } from '../executor.ts'
 import type { Contact, LeaderContact } from '../session/leader-contact.ts'
 import type { Welcome } from '../session/session.ts'
+import { hasConflictingWriter, type RunningTask } from '../volumes/conflicting-writer.ts'
 import { type NodeVolumes, volumeGone } from '../volumes/node-volumes.ts'
-import { hasRivalWriter, type RunningTask } from '../volumes/rival-writer.ts'
 import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
 import { PortWatch } from './port-watch.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
@@ -102,7 +102,7 @@ export const QUIET_MS = 500
  * The contact with a leader is checked at least this often. One long timer would not do, because timers miss the time for which the machine
  * was suspended.
  */
-const CONTACT_LOOK_MS = 1_000
+const CONTACT_POLL_MS = 1_000
 
 /** How often `pre_stop` is retried while the engine does not answer, before the task stops without it. */
 const PRE_STOP_RETRIES = 3
@@ -396,7 +396,7 @@ export class TaskManager implements ContainerWatcher {
     if (!contact || isOver || this.#scope.signal.aborted) return
     const { performing } = entry
     if (contact.kind === 'lost' && performing?.kind === 'drain') performing.abort.abort()
-    const delayMs = Math.min(Math.ceil(contact.leftMs) || CONTACT_LOOK_MS, CONTACT_LOOK_MS)
+    const delayMs = Math.min(Math.ceil(contact.leftMs) || CONTACT_POLL_MS, CONTACT_POLL_MS)
     entry.watch = realClock(this.#options.clock).setTimer(delayMs, () => {
       this.#watchContact(entry)
       if (this.#entries.get(entry.taskId) === entry) this.#poke(entry)
@@ -416,7 +416,7 @@ export class TaskManager implements ContainerWatcher {
       const step = this.#decide(entry)
       const beginsWriting =
         step.kind === 'start' || (step.kind === 'hooks' && step.phase === 'pre_start' && !entry.hasStep)
-      if (beginsWriting && entry.task && hasRivalWriter(entry.task, () => this.#runningTasks())) {
+      if (beginsWriting && entry.task && hasConflictingWriter(entry.task, () => this.#runningTasks())) {
         this.#heldBack.add(entry)
         return
       }

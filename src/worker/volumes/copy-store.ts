@@ -15,7 +15,7 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { BlockReceiver } from './blocks/block-receiver.ts'
 import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
-import { namesIn, removeTree, sparingDisk, syncDisk, textIn } from './directories.ts'
+import { namesIn, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
 import { EarlySync } from './early-sync.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
@@ -81,7 +81,7 @@ export class CopyStore {
       const options = { comparesAll: !paths, isLive, onProgress }
       const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined
       const ofBlocks = { directory: files, lastCopy, digests, attributesFile: join(incoming, 'attributes') }
-      await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
+      await withDiskReserve(this.#root, this.#clock, signal, (sparing) =>
         blocksFormat === BLOCKS_FORMAT
           ? new BlockReceiver(sender.bytes, { ...options, ...ofBlocks, signal: sparing }).run()
           : receiveTree(files, sender.bytes, { ...options, signal: sparing }),

@@ -63,7 +63,7 @@ export function reserveBytes({ blocks, bsize }: StatsFs): number {
 }
 
 /** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */
-export async function sparingDisk(
+export async function withDiskReserve(
   path: string,
   clock: Clock,
   signal: AbortSignal,

@@ -23,7 +23,7 @@ import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { sendFiles } from './blocks/send-files.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
-import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
+import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
@@ -291,7 +291,7 @@ export class EngineVolumes implements NodeVolumes {
     return this.#withScratch(async (scratch, disk) => {
       const files = join(scratch, 'data')
       await mkdir(files, { mode: 0o755 })
-      await sparingDisk(disk.scratch, clock, signal, (sparing) => readArchive(files, input, sparing))
+      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(files, input, sparing))
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
       const install = async (): Promise<boolean> => {

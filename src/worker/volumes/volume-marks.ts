@@ -37,7 +37,7 @@ export class VolumeMarks {
     const [stored, text] = await Promise.all([textIn(stampFile(directory)), textIn(lineageFile(directory))])
     if (checked(text).kind !== 'intact') return stored
     const { stamp = stored } = JSON.parse(text) as { readonly stamp?: string }
-    return isRemnant(stored, stamp) ? stamp : stored
+    return isDamagedStamp(stored, stamp) ? stamp : stored
   }
 
   /** Reads the volume's lineage, and first gives the volume a stamp if it has none. undefined if that fails, for example on a full disk. */
@@ -109,7 +109,7 @@ export class VolumeMarks {
 }
 
 /** Whether `stored` is a damaged form of `stamp`, and not another stamp. Stamps are random, so two of them agree in few positions. */
-function isRemnant(stored: string, stamp: string): boolean {
+function isDamagedStamp(stored: string, stamp: string): boolean {
   const agreeing = Array.from(stamp).filter((letter, at) => stored[at] === letter).length
   return stamp.startsWith(stored) || agreeing > stamp.length / 2 || !/^[\w-]+$/.test(stored)
 }

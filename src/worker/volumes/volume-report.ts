@@ -19,7 +19,7 @@ const MEASURE_WITHIN_MS = 5_000
  * The wall clock is trusted when it has run this long without a jump. A machine that boots with a date in the past has usually corrected it
  * by then.
  */
-const BELIEVED_AFTER_MS = 300_000
+const CLOCK_TRUSTED_AFTER_MS = 300_000
 
 export interface ReportOptions {
   readonly containers: Pick<VolumeContainers, 'written'>
@@ -51,7 +51,11 @@ export class VolumeReport {
         lineage = await marks.update(marked, (own) => confirmed(own, history, at))
       // A `writtenAt` in the future is wrong, and the true time is unknown, so use the current time. That is safe: if the data seems newer
       // than it is, the worst result is that a user is asked to choose between volumes.
-      if (lineage && this.#isFromTheFuture(parseTime(lineage.writtenAt)) && this.#time.provesAge(BELIEVED_AFTER_MS))
+      if (
+        lineage &&
+        this.#isFromTheFuture(parseTime(lineage.writtenAt)) &&
+        this.#time.provesAge(CLOCK_TRUSTED_AFTER_MS)
+      )
         lineage = await marks.update(marked, (own) => ({ ...own, writtenAt: at }))
       if (lineage && maxSizeAgeMs === 0 && marked.isKept) lineage = await marks.settle(marked, at)
       volumes.push({ ...volume, lineage })

@@ -10,11 +10,11 @@ const module = new URL('../../src/overlay/kernel/host-signs.js', import.meta.url
 function changes(commands: readonly string[]): readonly boolean[] {
   const script = `
     import { execSync } from 'node:child_process'
-    import { hostSigns } from '${module}'
+    import { hostFingerprint } from '${module}'
     const differ = ${JSON.stringify(commands)}.map((command) => {
-      const before = hostSigns(['${SETTING}'])
+      const before = hostFingerprint(['${SETTING}'])
       execSync(command)
-      return before !== hostSigns(['${SETTING}'])
+      return before !== hostFingerprint(['${SETTING}'])
     })
     console.log(JSON.stringify(differ))`
   const argv = ['--map-root-user', '--net', process.execPath, '--input-type=module', '-e', script]

@@ -17,7 +17,7 @@ function writtenVolumes(task: Task): readonly string[] {
 }
 
 /** @param others the node's other tasks whose containers run or are being started */
-export function hasRivalWriter(task: Task, others: () => readonly RunningTask[]): boolean {
+export function hasConflictingWriter(task: Task, others: () => readonly RunningTask[]): boolean {
   const names = writtenVolumes(task)
   if (names.length === 0) return false
   return others().some(({ task: other, isStopping, isAssigned }) => {

@@ -7,17 +7,17 @@ import { WITNESS_ANSWER_MS, type WitnessCall } from '../control/control-protocol
 import { LocalMachine } from './local-machine.ts'
 import { Witness } from './witness.ts'
 
-export interface WitnessPostOptions {
+export interface WitnessRunnerOptions {
   readonly stateDirectory: string
   readonly clock: Clock
   readonly log: Log
 }
 
-export class WitnessPost {
-  readonly #options: WitnessPostOptions
+export class WitnessRunner {
+  readonly #options: WitnessRunnerOptions
   #witness: Witness | undefined
 
-  constructor(options: WitnessPostOptions) {
+  constructor(options: WitnessRunnerOptions) {
     this.#options = options
   }
 

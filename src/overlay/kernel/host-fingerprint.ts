@@ -20,7 +20,7 @@ const CONTAINER_LINK = /^(veth|fc)/
  * links of single containers. `undefined`: the host has rules of iptables-legacy, whose changes cannot be detected.
  * @param settings names in the notation of `sysctl`
  */
-export function hostSigns(settings: readonly string[]): string | undefined {
+export function hostFingerprint(settings: readonly string[]): string | undefined {
   if (textOf('/proc/net/ip_tables_names') !== '') return undefined
   const links = textOf('/proc/net/dev')
     .split('\n')
