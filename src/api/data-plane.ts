@@ -21,7 +21,7 @@ export interface Peer {
   /** smallest MTU of the node's network interfaces that carry traffic between nodes; 0 if unknown */
   readonly mtu: number
   /**
-   * WireGuard public keys in the format of src/overlay/wireguard/announcement.ts; empty if the node cannot encrypt, and
+   * WireGuard public keys in the format of src/overlay/wireguard/rotation.ts; empty if the node cannot encrypt, and
    * `encryptionProblem` then contains the reason
    */
   readonly encryptionKeys: readonly string[]

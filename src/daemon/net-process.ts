@@ -9,8 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { nodeProgram } from '../lib/process/node-program.ts'
-import { problemOf } from '../overlay/kernel/commands.ts'
-import { hostCommand } from '../overlay/kernel/host-command.ts'
+import { hostCommand, problemOf } from '../overlay/kernel/commands.ts'
 
 export interface NetProcessOptions {
   readonly stateDirectory: string

@@ -16,14 +16,19 @@ import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from './control/control-protocol.ts'
 import type { ProbeTarget } from './probe/probe-plan.ts'
 import { probe } from './probe/prober.ts'
-import { stopUnsupervised } from './process/end-rival.ts'
 import { Holder, PING_EVERY_MS, parentChannel } from './process/holder.ts'
 import { CONTROL_SOCKET, LOCK_SOCKET, PLUGIN_SOCKET, STATE_LOCK_SOCKET } from './process/holder-protocol.ts'
-import { candidates, driverName, lockPath, noFreeInstance, noteInstance, stateLockPath } from './process/instance.ts'
+import {
+  candidates,
+  driverName,
+  lockPath,
+  noFreeInstance,
+  noteInstance,
+  stateLockPath,
+  stopUnsupervised,
+} from './process/instance.ts'
 import { NET_HELP, type NetOptions, optionArguments, parseNetCommand } from './process/net-options.ts'
-import type { SocketSpec } from './process/raw-socket.ts'
-import { runOpener } from './process/socket-opener.ts'
-import { inheritedSockets } from './process/systemd-sockets.ts'
+import { inheritedSockets, runOpener, type SocketSpec } from './process/raw-socket.ts'
 
 const program = fileURLToPath(import.meta.url)
 

@@ -10,8 +10,7 @@ import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
 import { SystemClock, sleep } from '../../src/lib/time/clock.ts'
 import { ChangedFiles, markTime } from '../../src/worker/volumes/changed-files.ts'
 import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
-import { markOutdated } from '../../src/worker/volumes/outdated-marks.ts'
-import { sendTree } from '../../src/worker/volumes/rsync.ts'
+import { markOutdated, sendTree } from '../../src/worker/volumes/rsync.ts'
 import { quickOrFull } from '../support/soak.ts'
 
 const { SEED = '1', ROUNDS = quickOrFull('3', '12'), DIRECTORY = '/dev/shm' } = process.env

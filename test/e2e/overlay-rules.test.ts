@@ -15,7 +15,7 @@ import {
   drainingPackets,
   hasConnections,
 } from '../../src/overlay/rules/draining.ts'
-import { NO_HOST_LINKS } from '../../src/overlay/rules/host-link-rules.ts'
+import { NO_HOST_LINKS } from '../../src/overlay/rules/host-table.ts'
 import { soakTest } from '../support/soak.ts'
 import { CONTROL_PORT, endpoint, ingress, type Place, service } from './support/plain-node.ts'
 import {

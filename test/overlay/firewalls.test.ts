@@ -2,8 +2,14 @@
 import t from 'tap'
 import { MAX_REPORTED } from '../../src/api/data-plane.ts'
 import { hasEngineRules } from '../../src/overlay/kernel/engine-rules.ts'
-import { engineBridges, forwardChanges } from '../../src/overlay/kernel/forward-chain.ts'
-import { GUARD_CHAIN, GUARD_JUMP, type GuardView, guardChanges } from '../../src/overlay/kernel/forward-guard.ts'
+import {
+  engineBridges,
+  forwardChanges,
+  GUARD_CHAIN,
+  GUARD_JUMP,
+  type GuardView,
+  guardChanges,
+} from '../../src/overlay/kernel/forward-chain.ts'
 import { inDialect, NFT_TRIAL, nftDialect } from '../../src/overlay/kernel/nft-dialect.ts'
 import { restartDelayMs } from '../../src/overlay/kernel/watcher.ts'
 import { largestSubnets, routedSubnets } from '../../src/overlay/report/host-facts.ts'

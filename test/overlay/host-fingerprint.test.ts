@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import t from 'tap'
 
 const SETTING = 'net.ipv4.ip_forward'
-const module = new URL('../../src/overlay/kernel/host-signs.js', import.meta.url).href
+const module = new URL('../../src/overlay/kernel/host-fingerprint.js', import.meta.url).href
 
 /** Whether the signs differ after each command. */
 function changes(commands: readonly string[]): readonly boolean[] {

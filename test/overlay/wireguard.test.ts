@@ -1,6 +1,5 @@
 import t from 'tap'
 import type { Peer } from '../../src/api/data-plane.ts'
-import { formatAnnouncement, parseAnnouncement } from '../../src/overlay/wireguard/announcement.ts'
 import { decodeDump, encodeConf } from '../../src/overlay/wireguard/kernel-driver.ts'
 import { makeKey } from '../../src/overlay/wireguard/key-file.ts'
 import { linkCommands, type ObservedLinks } from '../../src/overlay/wireguard/links.ts'
@@ -12,8 +11,14 @@ import {
   planTunnels,
   type Tunnels,
 } from '../../src/overlay/wireguard/plan.ts'
-import { LINGER_MS, nextRotation, ROTATION_MAX_MS } from '../../src/overlay/wireguard/rotation.ts'
-import { decodeDevice, encodeChanges } from '../../src/overlay/wireguard/uapi.ts'
+import {
+  formatAnnouncement,
+  LINGER_MS,
+  nextRotation,
+  parseAnnouncement,
+  ROTATION_MAX_MS,
+} from '../../src/overlay/wireguard/rotation.ts'
+import { decodeDevice, encodeChanges } from '../../src/overlay/wireguard/userspace-driver.ts'
 
 const config = { instance: 0 }
 const keys = (...generations: number[]): readonly OwnKey[] => generations.map(makeKey)

@@ -12,7 +12,7 @@ import { duplexPair } from '../../src/lib/net/duplex-pair.ts'
 import { Frames, frameOf } from '../../src/worker/volumes/blocks/frames.ts'
 import { openInside } from '../../src/worker/volumes/blocks/open-inside.ts'
 import { Comparison, fileFrame, parseFile, parseRun } from '../../src/worker/volumes/blocks/patch.ts'
-import { Spool } from '../../src/worker/volumes/blocks/spool.ts'
+import { Spool } from '../../src/worker/volumes/blocks/send-files.ts'
 import { PauseReaders } from '../../src/worker/volumes/pause-readers.ts'
 
 const MALFORMED = { code: 'MALFORMED' }

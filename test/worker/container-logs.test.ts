@@ -3,7 +3,7 @@
 import t from 'tap'
 import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
 import { encodeFrame, FrameReader, lineStyler, STREAM } from '../../src/api/logs/log-frames.ts'
-import { ttyMessages } from '../../src/worker/docker/tty-messages.ts'
+import { ttyMessages } from '../../src/worker/docker/container-logs.ts'
 
 const stamp = (number: number) => `2026-12-18T23:56:10.14362642${number}Z `
 

@@ -8,7 +8,7 @@ import { changed, firstLineage, type Lineage } from '../../src/api/volumes/linea
 import { withChecksum } from '../../src/lib/encoding/checksum.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
-import { markOutdated } from '../../src/worker/volumes/outdated-marks.ts'
+import { markOutdated } from '../../src/worker/volumes/rsync.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const OLDER = firstLineage('data', 's1')

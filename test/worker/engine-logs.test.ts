@@ -12,7 +12,7 @@ import { containerLogs } from '../../src/worker/docker/container-logs.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { LogLinks } from '../../src/worker/docker/log-links.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
-import { streamSource } from '../../src/worker/streams/stream-source.ts'
+import { streamSource } from '../../src/worker/streams/stream-server.ts'
 import { containerOf } from '../sim/machine/simulated-logs.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import t from 'tap'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
-import { engineSecurity } from '../../src/worker/docker/engine-security.ts'
+import { engineSecurity } from '../../src/worker/docker/describe-engine.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import { makeResolvedTask, makeSecret, makeTask } from './task-factory.ts'
 

@@ -10,9 +10,8 @@ import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { ImageFetcher } from '../../src/worker/docker/image-fetcher.ts'
-import { ImagePuller } from '../../src/worker/docker/image-puller.ts'
+import { ImagePuller, PULL_TIMEOUT_MS, PullWatch, STALL_MS } from '../../src/worker/docker/image-puller.ts'
 import { isPullRefusal, missingImageText } from '../../src/worker/docker/pull-refusal.ts'
-import { PULL_TIMEOUT_MS, PullWatch, STALL_MS } from '../../src/worker/docker/pull-watch.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const DIGEST = `sha256:${'b'.repeat(64)}`

@@ -4,8 +4,7 @@
 import { linkSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
-import { cgroupFolder } from '../../src/worker/usage/cgroup-folder.ts'
-import { KernelMeter } from '../../src/worker/usage/kernel-meter.ts'
+import { cgroupFolder, KernelMeter } from '../../src/worker/usage/kernel-meter.ts'
 
 const ID = 'ab'.repeat(32)
 const CONTAINER = { containerId: ID, pid: 7 }

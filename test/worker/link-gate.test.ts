@@ -9,8 +9,8 @@ import { tlsPeerSockets } from '../../src/lib/net/peer-sockets.ts'
 import type { TlsCredentials } from '../../src/lib/net/tls.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { LinkGate } from '../../src/worker/links/link-gate.ts'
 import type { LinkStream } from '../../src/worker/links/link-stream.ts'
+import { LinkGate } from '../../src/worker/links/node-links.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
 const [clock, random, cluster] = [new SystemClock(), new SystemRandom(), new TestAuthority()]

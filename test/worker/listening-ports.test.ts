@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import t from 'tap'
-import { listeningPorts, socketCount } from '../../src/worker/docker/listening-ports.ts'
+import { listeningPorts, socketCount } from '../../src/worker/docker/container-processes.ts'
 
 const SERVER = `
   const open = (host) => new Promise((resolve) => {

@@ -10,7 +10,7 @@ import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
 import { shareLimit } from '../../src/worker/proxy/caddy-handlers.ts'
 import { aboveRegex } from '../../src/worker/proxy/caddy-steps.ts'
 import { ProxyKeeper } from '../../src/worker/proxy/proxy-keeper.ts'
-import { type StreamSourceOptions, streamSource } from '../../src/worker/streams/stream-source.ts'
+import { type StreamSourceOptions, streamSource } from '../../src/worker/streams/stream-server.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const site = (host: string): Site => ({ host, routes: [], certificate: undefined })

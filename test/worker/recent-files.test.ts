@@ -3,7 +3,7 @@
 import { statSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { lastChangeSince } from '../../src/worker/volumes/recent-files.ts'
+import { lastChangeSince } from '../../src/worker/volumes/directories.ts'
 
 const { signal } = new AbortController()
 

@@ -3,7 +3,7 @@
 import { Readable } from 'node:stream'
 import t from 'tap'
 import { encodeFrame, framesOf } from '../../src/api/logs/log-frames.ts'
-import { withoutRepeats } from '../../src/worker/docker/without-repeats.ts'
+import { withoutRepeats } from '../../src/worker/docker/container-logs.ts'
 
 /** A word is a line: its second, and a letter. A capital goes to stderr. */
 async function followed(words: string): Promise<string> {

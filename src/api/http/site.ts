@@ -29,7 +29,7 @@ export interface SiteRoute extends Pick<Route, 'scheme' | 'path' | 'match' | 'wh
   readonly url?: string
   /**
    * true: a later route has different access checks. This route then takes a request only if it also matches under Traefik's rules, in
-   * which paths are case-sensitive; see worker/proxy/caddy-conditions.ts.
+   * which paths are case-sensitive; see worker/proxy/site-rules.ts.
    */
   readonly isStrict?: boolean | undefined
   readonly steps: readonly Step[]

@@ -11,9 +11,9 @@ import type { Random } from '../../lib/random.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { answerOf } from './answer.ts'
-import { type DnsClient, DnsClients, type EngineView, type KeptAnswer } from './dns-clients.ts'
-import { Forwarder, type OnOutcome } from './forwarder.ts'
-import { type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
+import { type DnsClient, DnsClients, type EngineView, type KeptAnswer, Shares } from './dns-clients.ts'
+import { type Cached, Forwarder, type OnOutcome } from './forwarder.ts'
+import { type NameServer, OverlayTransport, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
   encodeFault,
   encodeForwarded,
@@ -25,9 +25,6 @@ import {
   udpLimit,
 } from './message.ts'
 import { NameTable } from './name-table.ts'
-import { OverlayTransport } from './overlay-transport.ts'
-import type { Cached } from './response-cache.ts'
-import { Shares } from './shares.ts'
 import { serveTcp } from './tcp-session.ts'
 
 export interface DnsServerOptions {

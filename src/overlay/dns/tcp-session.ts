@@ -1,9 +1,8 @@
-// Answers the DNS queries on a container's TCP connection in parallel (RFC 7766). Limits the idle time of the
-// connection and the number of unanswered queries.
+// DNS over TCP (RFC 7766), where two bytes with the length precede each message. Answers the queries on a container's connection in
+// parallel, and limits the connection's idle time and the number of unanswered queries.
 
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
-import { FrameReader, frame } from './tcp-frames.ts'
 
 /** A connection is closed after this time without a complete query. */
 const IDLE_MS = 10_000
@@ -54,4 +53,32 @@ export function serveTcp({ socket, clock, answer }: TcpSessionOptions): void {
   })
   socket.on('error', () => socket.destroy())
   socket.on('close', () => idle?.cancel())
+}
+
+const LENGTH_BYTES = 2
+
+/** Splits a stream into messages. Buffers at most one incomplete message, which has at most 64 KiB. */
+export class FrameReader {
+  #rest: Buffer = Buffer.alloc(0)
+
+  /** Adds received bytes, and returns the messages that are now complete. */
+  push(bytes: Buffer): readonly Buffer[] {
+    let rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
+    const messages: Buffer[] = []
+    while (rest.length >= LENGTH_BYTES) {
+      const end = LENGTH_BYTES + rest.readUInt16BE(0)
+      if (rest.length < end) break
+      messages.push(rest.subarray(LENGTH_BYTES, end))
+      rest = rest.subarray(end)
+    }
+    this.#rest = rest
+    return messages
+  }
+}
+
+export function frame(message: Buffer): Buffer {
+  const out = Buffer.allocUnsafe(LENGTH_BYTES + message.length)
+  out.writeUInt16BE(message.length, 0)
+  message.copy(out, LENGTH_BYTES)
+  return out
 }

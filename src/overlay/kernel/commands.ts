@@ -1,7 +1,7 @@
 // Runs `ip`, `bridge`, `nft` and `sysctl` in the host's network namespace or in the data plane's, without blocking the event loop.
 
 import { spawn } from 'node:child_process'
-import { CodedError } from '../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type CommandResult, Launcher } from './launcher.ts'
 import { inDialect, NFT_TRIAL, type NftDialect, nftDialect } from './nft-dialect.ts'
@@ -138,4 +138,25 @@ function run(command: string, args: readonly string[], input?: string): Promise<
     child.stdin?.on('error', () => {})
     child.stdin?.end(input)
   })
+}
+
+/** Runs a program with this standard input, and returns its exit status and output. Never rejects. */
+export type Command = (argv: readonly string[], input?: string) => Promise<CommandResult>
+
+const NOT_STARTED = 127
+
+/** @param hostNamespace path of the host's network namespace; empty: this process's own */
+export function hostCommand(hostNamespace: string): Command {
+  return onHost(new Commands({ dataPlane: '', host: hostNamespace }))
+}
+
+/** Runs programs in the host's namespace. If a program is not installed, the result has an error status; nothing is thrown. */
+export function onHost(commands: Commands): Command {
+  return async ([program = '', ...args], input) => {
+    try {
+      return await commands.host(program, args, input)
+    } catch (error) {
+      return { status: NOT_STARTED, stdout: '', stderr: `${errorCode(error) ?? ''} ${errorMessage(error)}`.trim() }
+    }
+  }
 }

@@ -1,5 +1,5 @@
 // Derives the kernel entries (links, addresses, neighbours, routes) of one record of the desired state. Other state
-// that these entries depend on is passed as Surroundings.
+// that these entries depend on is passed as DeriveContext.
 
 import {
   endpointMac,
@@ -41,7 +41,7 @@ import { type BridgePort, isIpv6, type KernelEntry, type LinkMake, MAIN_TABLE } 
 import { carriesIpv6, overlayMtu } from './mtu.ts'
 
 /** The settings and cluster-wide facts that are needed, besides a record itself, to derive the record's kernel entries. */
-export interface Surroundings {
+export interface DeriveContext {
   readonly config: DataPlaneConfig
   readonly ipv6: boolean
   readonly self: Self | undefined
@@ -76,7 +76,7 @@ const FAMILIES = [4, 6] as const
 const NO_NETWORK = { subnets: [{ subnet: '::/0', gateway: '' }] } as const
 
 /** Entries for the link to the host, the name server's address, the gateway bridge and the tunnels of the gateway network. */
-export function deriveBase(around: Surroundings): readonly KernelEntry[] {
+export function deriveBase(around: DeriveContext): readonly KernelEntry[] {
   const { config } = around
   return [
     deviceEntry('lo', 0),
@@ -99,7 +99,7 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
   ]
 }
 
-function gatewayLinks(around: Surroundings): readonly KernelEntry[] {
+function gatewayLinks(around: DeriveContext): readonly KernelEntry[] {
   const { config, self, gateway, block } = around
   const mtu = gatewayMtu(around)
   const entries: KernelEntry[] = [
@@ -133,7 +133,7 @@ function gatewayLinks(around: Surroundings): readonly KernelEntry[] {
  * Returns the source address of tunnel packets. The kernel cannot send from an address that the host lacks. In that case the result is the
  * unspecified address, which lets the kernel take the source address from the route.
  */
-function tunnelSource({ address }: Self, { hasAddress }: Surroundings): string {
+function tunnelSource({ address }: Self, { hasAddress }: DeriveContext): string {
   if (hasAddress) return shortAddress(address)
   return address.includes(':') ? '::' : '0.0.0.0'
 }
@@ -158,7 +158,7 @@ function gatewayTunnel(
  * Entries for another node: routes to its containers on the gateway network, and routes for replies to
  * connections that entered the cluster through that node.
  */
-export function derivePeer(peer: Peer, around: Surroundings): readonly KernelEntry[] {
+export function derivePeer(peer: Peer, around: DeriveContext): readonly KernelEntry[] {
   const { self, gateway } = around
   const block = gateway && gatewayBlock(around.config, gateway, peer.number)
   if (!self || !around.block || !block || peer.number === self.number) return []
@@ -200,7 +200,7 @@ export function derivePeer(peer: Peer, around: Surroundings): readonly KernelEnt
 }
 
 /** Entries for a network's tunnel and bridge. The bridge has the addresses of the network's gateway. */
-export function deriveNetwork(network: OverlayNetwork, around: Surroundings): readonly KernelEntry[] {
+export function deriveNetwork(network: OverlayNetwork, around: DeriveContext): readonly KernelEntry[] {
   const { config, self } = around
   if (!self || network.ingress) return []
   const bridge = bridgeName(network)
@@ -223,7 +223,7 @@ export function deriveNetwork(network: OverlayNetwork, around: Surroundings): re
 }
 
 /** Forwarding and neighbour entries for a task on another node. */
-export function deriveEndpoint(endpoint: OverlayEndpoint, around: Surroundings): readonly KernelEntry[] {
+export function deriveEndpoint(endpoint: OverlayEndpoint, around: DeriveContext): readonly KernelEntry[] {
   const { self, networks, peersByNumber } = around
   const network = networks.get(endpoint.networkId)
   if (!self || !network || endpoint.nodeNumber === self.number) return []
@@ -249,7 +249,7 @@ export function deriveEndpoint(endpoint: OverlayEndpoint, around: Surroundings):
 function encryptedGatewayRoutes(
   endpoint: OverlayEndpoint,
   network: OverlayNetwork,
-  around: Surroundings,
+  around: DeriveContext,
 ): readonly KernelEntry[] {
   const block = gatewayBlock(around.config, network, endpoint.nodeNumber)
   if (!block || !around.block) return []
@@ -265,7 +265,7 @@ function encryptedGatewayRoutes(
  * Neighbour entries for a service's virtual addresses. They resolve to the gateway's MAC, so that packets to them reach the rules that
  * translate them to a task's address.
  */
-export function deriveService(service: OverlayService, around: Surroundings): readonly KernelEntry[] {
+export function deriveService(service: OverlayService, around: DeriveContext): readonly KernelEntry[] {
   const network = around.networks.get(service.networkId)
   if (!around.self || !network || network.ingress) return []
   const mac = bridgeMac(network)
@@ -278,7 +278,7 @@ export function deriveService(service: OverlayService, around: Surroundings): re
 }
 
 /** Entries for a container's port on the bridge of its network; empty if the network is unknown. */
-export function deriveLocal(local: LocalAttachment, around: Surroundings): readonly KernelEntry[] {
+export function deriveLocal(local: LocalAttachment, around: DeriveContext): readonly KernelEntry[] {
   const bridge = bridgeOfLocal(local, around)
   if (!bridge) return []
   const device = bridgePort(local.endpointId)
@@ -292,7 +292,7 @@ export function deriveLocal(local: LocalAttachment, around: Surroundings): reado
   ]
 }
 
-export function placementOf(local: LocalAttachment, around: Surroundings): Placement {
+export function placementOf(local: LocalAttachment, around: DeriveContext): Placement {
   const { config, networks, block, ipv6 } = around
   const network = networks.get(local.networkId)
   if (network && !network.ingress) {
@@ -320,23 +320,23 @@ export function placementOf(local: LocalAttachment, around: Surroundings): Place
 /** The name of the bridge to which a container's link belongs; `undefined` if the container's network is unknown. */
 export function bridgeOfLocal(
   { networkId }: Pick<LocalAttachment, 'networkId'>,
-  { networks, self }: Pick<Surroundings, 'networks' | 'self'>,
+  { networks, self }: Pick<DeriveContext, 'networks' | 'self'>,
 ): string | undefined {
   if (networkId === EGRESS_NETWORK_ID) return GATEWAY_BRIDGE
   const network = networks.get(networkId)
   return network && self && bridgeName(network)
 }
 
-export function localMtu({ networkId }: Pick<LocalAttachment, 'networkId'>, around: Surroundings): number {
+export function localMtu({ networkId }: Pick<LocalAttachment, 'networkId'>, around: DeriveContext): number {
   const network = around.networks.get(networkId)
   return network && !network.ingress ? networkMtu(network, around) : gatewayMtu(around)
 }
 
-function networkMtu(network: OverlayNetwork, around: Surroundings): number {
+function networkMtu(network: OverlayNetwork, around: DeriveContext): number {
   return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
 }
 
-function gatewayMtu(around: Surroundings, encrypted = false): number {
+function gatewayMtu(around: DeriveContext, encrypted = false): number {
   // the gateway network carries IPv6, even if its subnets in the cluster's records are IPv4 only
   const network = { ...NO_NETWORK, encrypted, mtu: around.gateway?.mtu ?? 0 }
   return overlayMtu(network, around.underlayMtu, around.self?.address ?? '')
@@ -364,7 +364,7 @@ function tunnelEntry(
   mac: string,
   peer: Peer,
   encrypted: boolean,
-  { config, self }: Surroundings,
+  { config, self }: DeriveContext,
 ): KernelEntry {
   const target = tunnelTarget(config, peer, encrypted)
   const own = encrypted ? config.encryptedPort : config.dataPathPort

@@ -8,13 +8,13 @@ import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
 import {
+  type DeriveContext,
   deriveBase,
   deriveEndpoint,
   deriveLocal,
   deriveNetwork,
   derivePeer,
   deriveService,
-  type Surroundings,
 } from './derive.ts'
 import { type EntryMap, entryKey, isIpv6, type KernelEntry, sameEntry } from './entry.ts'
 import { underlayMtu } from './mtu.ts'
@@ -55,7 +55,7 @@ export class DesiredKernel {
   readonly #locals = new Map<string, LocalAttachment>()
   #state: DesiredState = EMPTY_STATE
   #hasAddress = true
-  #around: Surroundings
+  #around: DeriveContext
   #encryptedEndpoints = new Set<string>()
 
   constructor(config: DataPlaneConfig, ipv6 = true) {
@@ -69,7 +69,7 @@ export class DesiredKernel {
     return this.#entries
   }
 
-  get surroundings(): Surroundings {
+  get surroundings(): DeriveContext {
     return this.#around
   }
 
@@ -122,7 +122,7 @@ export class DesiredKernel {
     return yield* this.#difference()
   }
 
-  /** Sets `Surroundings.hasAddress`, in steps like `applySteps`. */
+  /** Sets `DeriveContext.hasAddress`, in steps like `applySteps`. */
   hasAddressSteps(hasAddress: boolean): Steps<KernelChange> {
     this.#hasAddress = hasAddress
     return this.applySteps(this.#state, undefined)
@@ -146,7 +146,7 @@ export class DesiredKernel {
     this.#put(`local/${local.endpointId}`, deriveLocal(local, this.#around))
   }
 
-  #changedForAll(before: Surroundings): boolean {
+  #changedForAll(before: DeriveContext): boolean {
     const after = this.#around
     return (
       !sameSelf(before.self, after.self) ||
@@ -156,7 +156,7 @@ export class DesiredKernel {
     )
   }
 
-  #look(): Surroundings {
+  #look(): DeriveContext {
     const { self, networks, peers } = this.#state
     const gateway = gatewayNetwork(networks.values())
     return {
@@ -334,11 +334,11 @@ function keyOf(subject: string): DataPlaneKey | undefined {
   return undefined
 }
 
-function sameSelf(a: Surroundings['self'], b: Surroundings['self']): boolean {
+function sameSelf(a: DeriveContext['self'], b: DeriveContext['self']): boolean {
   return a?.number === b?.number && a?.address === b?.address && a?.dataPathPort === b?.dataPathPort
 }
 
-function gatewayChanged(before: Surroundings, after: Surroundings): boolean {
+function gatewayChanged(before: DeriveContext, after: DeriveContext): boolean {
   const text = (network: OverlayNetwork | undefined) => (network ? JSON.stringify(network) : '')
   return text(before.gateway) !== text(after.gateway)
 }

@@ -6,7 +6,7 @@ import { type DataPlaneProblem, ENGINE_RULES_LOST } from '../../api/data-plane.t
 import type { Clock } from '../../lib/time/clock.ts'
 import { runningEngines } from '../engine-settings.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
-import type { Command } from './host-command.ts'
+import type { Command } from './commands.ts'
 import type { HostSurvey } from './host-survey.ts'
 
 export interface EngineChains {

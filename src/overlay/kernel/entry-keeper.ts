@@ -12,10 +12,18 @@ import { type Commands, succeed } from './commands.ts'
 import { hasSandbox, moveIntoContainer, setContainerMtu } from './container-link.ts'
 import { bridgeOfLocal, placementOf } from './derive.ts'
 import type { DesiredKernel, KernelChange } from './desired-kernel.ts'
-import type { Drift } from './drift.ts'
 import { describeEntry, type EntryMap, entryDevice, entryKey } from './entry.ts'
 import { OBSERVE_BATCHES, type ObserveBatch, type ObservedTexts, observedEntrySteps, outputsOf } from './observe.ts'
 import { type Plan, plan, planSteps } from './plan.ts'
+
+/** A difference between the kernel and the desired state. */
+export interface Drift {
+  /** `missing`: an entry was absent or had wrong properties; `surplus`: an entry existed that should not. */
+  readonly kind: 'missing' | 'surplus'
+  readonly what: string
+  /** False if the kernel refuses the entry, or if a container's link is lost and cannot be replaced. */
+  readonly repaired: boolean
+}
 
 export interface EntryKeeperOptions {
   readonly desired: DesiredKernel

@@ -6,8 +6,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { formatAddress, type IpFamily, parseAddress } from '../../lib/ip/cidr.ts'
 import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6 } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
-import { engineBridges, forwardChanges, USER_CHAIN } from './forward-chain.ts'
-import { GUARD_CHAIN, guardChanges } from './forward-guard.ts'
+import { engineBridges, forwardChanges, GUARD_CHAIN, guardChanges, USER_CHAIN } from './forward-chain.ts'
 import { type HostSurvey, type ListedLink } from './host-survey.ts'
 
 /** Runs a command that changes a firewall. Returns a list with the command's text, or an empty list if the command failed. */
@@ -41,7 +40,7 @@ export class HostLink {
   readonly #commands: Commands
   readonly #config: DataPlaneConfig
   #engineBridges: readonly string[] = []
-  /** The IP families that the host forwards only because of the data plane. They get the guard chain (see forward-guard.ts). */
+  /** The IP families that the host forwards only because of the data plane. They get the guard chain (see forward-chain.ts). */
   readonly #guarded = new Set<IpFamily>()
   #firewallProblem = ''
 
@@ -152,7 +151,7 @@ export class HostLink {
    * Lets the data plane's packets pass the host's firewalls, unless the administrator's own rules refuse them. Must be
    * repeated at each audit, since firewalls may reload their rules. Returns the commands that were run. Never throws:
    * `firewallProblem` returns the errors.
-   * @param unforwarded the families for which the data plane is about to enable forwarding; see forward-guard.ts
+   * @param unforwarded the families for which the data plane is about to enable forwarding; see forward-chain.ts
    */
   async openFirewalls(survey: HostSurvey, unforwarded: readonly IpFamily[] = []): Promise<readonly string[]> {
     for (const family of unforwarded) this.#guarded.add(family)

@@ -1,8 +1,10 @@
-// Creates the data plane's network namespace, and restores its name if somebody deleted it.
+// Creates the data plane's network namespace, restores its name if somebody deleted it, and lists the containers' links in it.
 
+import { existsSync } from 'node:fs'
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises'
 import { unlessMissing } from '../../lib/errors.ts'
-import { type Commands, succeed } from './commands.ts'
+import { BRIDGE_PORT_PREFIX, type DataPlaneConfig, namespacePath } from '../records/data-plane-config.ts'
+import { type Commands, hostCommand, succeed } from './commands.ts'
 
 export class DataPlaneNamespace {
   readonly #commands: Commands
@@ -51,4 +53,12 @@ export class DataPlaneNamespace {
   async #alive(): Promise<boolean> {
     return (await this.#commands.dataPlane('ip', ['link', 'show', 'lo'])).status === 0
   }
+}
+
+/** Returns the names of the containers' bridge ports; empty after a reboot. */
+export async function containerLinks(config: DataPlaneConfig): Promise<readonly string[]> {
+  const path = namespacePath(config)
+  if (!existsSync(path)) return []
+  const { stdout } = await hostCommand(path)(['ip', '-br', 'link', 'show', 'type', 'veth'])
+  return (stdout.match(/^[^\s@]+/gm) ?? []).filter((name) => name.startsWith(BRIDGE_PORT_PREFIX))
 }

@@ -148,7 +148,7 @@ export class KernelSettings {
   }
 
   /**
-   * Changes the host's settings, which includes enabling forwarding. Must be called only after the forward guard (forward-guard.ts) is set
+   * Changes the host's settings, which includes enabling forwarding. Must be called only after the forward guard (forward-chain.ts) is set
    * up for the families in `hostUnforwarded`.
    */
   async host(): Promise<readonly string[]> {

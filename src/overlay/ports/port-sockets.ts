@@ -1,9 +1,13 @@
-// Sockets that reserve a port: while one is open, other programs get EADDRINUSE.
+// Sockets that reserve a port: while one is open, other programs get EADDRINUSE. Node.js has no SCTP sockets, so SCTP ports cannot be
+// reserved. The host's rules redirect their traffic to tasks without a socket. Before such a port is published, the kernel's list of SCTP
+// sockets shows whether another program already listens on it.
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { errorCode } from '../../lib/errors.ts'
+import { parseAddress } from '../../lib/ip/cidr.ts'
 
 export interface ReservedPort {
   close(): void
@@ -62,4 +66,30 @@ async function firstSupported<F, T>(forms: readonly F[], open: (form: F) => Prom
     }
   }
   throw last
+}
+
+const SCTP_ENDPOINTS = '/proc/net/sctp/eps'
+
+/** The kernel's list of listening SCTP sockets in this network namespace; empty if the kernel has no SCTP. */
+export function sctpEndpoints(): string {
+  try {
+    return readFileSync(SCTP_ENDPOINTS, 'utf8')
+  } catch {
+    return ''
+  }
+}
+
+/**
+ * Returns whether a program listens on the port.
+ * @param endpoints text of `/proc/net/sctp/eps`: port in column 6, addresses from column 9 on
+ * @param address empty: any address
+ */
+export function hasSctpListener(endpoints: string, port: number, address: string): boolean {
+  const wanted = parseAddress(address)?.value
+  return endpoints.split('\n').some((line) => {
+    const [, , , , , localPort, , , ...addresses] = line.trim().split(/\s+/)
+    if (Number(localPort) !== port) return false
+    const values = addresses.map((text) => parseAddress(text)?.value)
+    return wanted === undefined || values.some((value) => value === 0n || value === wanted)
+  })
 }

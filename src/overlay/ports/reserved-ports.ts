@@ -8,8 +8,7 @@ import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
-import { type ReservedPort, reservePort } from './port-sockets.ts'
-import { hasSctpListener } from './sctp-port.ts'
+import { hasSctpListener, type ReservedPort, reservePort } from './port-sockets.ts'
 
 export interface HostPort {
   readonly protocol: 'tcp' | 'udp' | 'sctp'

@@ -2,6 +2,7 @@
 // affected end points in the desired state.
 
 import type { Socket } from 'node:dgram'
+import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BrokenPath, DataPlaneKey, Peer } from '../../api/data-plane.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
@@ -10,15 +11,14 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { namespaceId } from '../dns/dns-sockets.ts'
+import { namespaceId } from '../dns/name-service.ts'
 import type { HolderLink } from '../process/holder-link.ts'
 import { readFrom } from '../process/raw-socket.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork, namespacePath } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { PATH_PORTS } from '../rules/probe-rules.ts'
 import { Bypass } from './bypass.ts'
-import { readFindings, writeFindings } from './findings-file.ts'
-import { type Channel, type Findings, PathWatch } from './path-watch.ts'
+import { type Channel, type Findings, NO_FINDINGS, PathWatch } from './path-watch.ts'
 
 export interface PathKeeperOptions {
   readonly stateDirectory: string
@@ -162,4 +162,35 @@ export class PathKeeper {
       .run(() => writeFindings(this.#file, this.#watch.findings))
       .catch((error: unknown) => this.#options.log.debug({ reason: errorMessage(error) }, 'could not save the bypass'))
   }
+}
+
+const FORMAT = 1
+
+/** Reads the saved findings; there are none if the file is missing or damaged. Never rejects. */
+export async function readFindings(path: string): Promise<Findings> {
+  try {
+    const { format, paths, deadTasks } = JSON.parse(await readFile(path, 'utf8')) as Findings & { format: unknown }
+    const isValid =
+      format === FORMAT &&
+      paths.every(({ carriedBytes, reportedMtu = 0 }) => isSize(carriedBytes) && isSize(reportedMtu)) &&
+      deadTasks.every(({ taskIds }) => Array.isArray(taskIds))
+    return isValid ? { paths, deadTasks } : NO_FINDINGS
+  } catch {
+    return NO_FINDINGS
+  }
+}
+
+/**
+ * Saves the broken tunnels and dead tasks that this node avoids. Without this file, a restarted swarmd-net would use them again until it
+ * had found each fault anew. The file exists only while there are findings.
+ * @throws system errors
+ */
+export async function writeFindings(path: string, findings: Findings): Promise<void> {
+  if (findings.paths.length + findings.deadTasks.length === 0) return rm(path, { force: true })
+  await writeFile(`${path}.new`, JSON.stringify({ format: FORMAT, ...findings }), { mode: 0o600 })
+  await rename(`${path}.new`, path)
+}
+
+function isSize(bytes: number): boolean {
+  return Number.isInteger(bytes) && bytes >= 0 && bytes <= 0xffff
 }

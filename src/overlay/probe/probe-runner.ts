@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import type { ProbeAnswer, ProbeResult } from '../../api/network-check.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { nodeProgram } from '../../lib/process/node-program.ts'
-import { hostCommand } from '../kernel/host-command.ts'
+import { hostCommand } from '../kernel/commands.ts'
 import { deviceWith, hostSurvey, OWN_LINK, SURVEY_ARGS } from '../kernel/host-survey.ts'
 import { type ProbePlanInput, type ProbeSpace, planProbes } from './probe-plan.ts'
 

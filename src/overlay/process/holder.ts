@@ -9,8 +9,7 @@ import { nodeProgram } from '../../lib/process/node-program.ts'
 import { signalProcess } from '../../lib/process/signal-process.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import { type FromHolder, type FromServer, HOLDER_PROTOCOL, type OpenFailure } from './holder-protocol.ts'
-import { type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
-import type { OpenerMessage } from './socket-opener.ts'
+import { type OpenerMessage, type RawHandle, receivedHandle, type SocketSpec } from './raw-socket.ts'
 
 export interface HolderOptions {
   /** Path of swarmd-net's main file. */

@@ -5,7 +5,7 @@ import type { SendHandle } from 'node:child_process'
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer, type Server, Socket } from 'node:net'
-import { CodedError } from '../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
 
 /** A socket to open. Messages between the processes of swarmd-net refer to it by `name`. */
 export type SocketSpec =
@@ -99,4 +99,50 @@ export async function readFrom(handle: RawHandle, type: 'udp4' | 'udp6'): Promis
     // Continue with the default buffer. It may lose some queries of a burst, but clients repeat them.
   }
   return socket
+}
+
+export type OpenerMessage =
+  | { readonly kind: 'opened'; readonly name: string }
+  | { readonly kind: 'failed'; readonly name: string; readonly message: string; readonly code: string }
+
+/**
+ * Runs in a short-lived process that opens sockets and sends them to its parent. To open sockets in another network namespace, the parent
+ * starts that process there, since a running Node.js process cannot change its namespace. Sends one message for each socket; resolves when
+ * the parent has received all of them.
+ */
+export async function runOpener(specs: readonly SocketSpec[]): Promise<void> {
+  // Wait until the parent confirms that it has received all sockets, since a socket in transit would be lost if this process ended. The
+  // listener also keeps the channel to the parent open.
+  const done = new Promise((resolve) => process.once('message', resolve))
+  for (const spec of specs) {
+    try {
+      const handle = await openSocket(spec)
+      await send({ kind: 'opened', name: spec.name }, handle)
+    } catch (error) {
+      const code = error instanceof Error && 'code' in error ? String(error.code) : ''
+      await send({ kind: 'failed', name: spec.name, message: errorMessage(error), code })
+    }
+  }
+  await done
+  process.disconnect()
+}
+
+function send(message: OpenerMessage, handle?: Awaited<ReturnType<typeof openSocket>>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    if (!process.send) throw new CodedError('NO_PARENT', 'this command is for swarmd-net itself')
+    process.send(message, handle, {}, (error) => (error ? reject(error) : resolve()))
+  })
+}
+
+const FIRST_FD = 3
+
+/**
+ * Finds the sockets that systemd opened for this process (see sd_listen_fds(3)) and keeps open while the process restarts. File descriptors
+ * of these sockets, by their names in the socket unit (`FileDescriptorName=`).
+ */
+export function inheritedSockets(env: NodeJS.ProcessEnv, pid: number): ReadonlyMap<string, number> {
+  if (Number(env.LISTEN_PID) !== pid) return new Map()
+  const names = (env.LISTEN_FDNAMES ?? '').split(':')
+  const count = Number(env.LISTEN_FDS ?? 0)
+  return new Map(Array.from({ length: count }, (_, at) => [names[at] ?? '', FIRST_FD + at]))
 }

@@ -2,10 +2,9 @@
 // change it posts the report to `board`, where swarmd reads it.
 
 import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
-import type { Command } from '../kernel/host-command.ts'
+import type { Command } from '../kernel/commands.ts'
 import type { Self } from '../records/desired-state.ts'
 import { hostIpv6, hostRoutes, mtuOfAddress } from './host-facts.ts'
-import { ReportBoard } from './report-board.ts'
 
 export interface DataPlaneReporterOptions {
   readonly self: () => Self | undefined
@@ -117,5 +116,49 @@ export class DataPlaneReporter {
       this.#refreshing = undefined
     }
     this.post()
+  }
+}
+
+interface Posted {
+  /** A counter that rises with each change of the report. */
+  readonly serial: number
+  readonly report: DataPlaneReport
+}
+
+/** Keeps the last report on this node's data plane, and lets callers wait for the next one. */
+export class ReportBoard {
+  #posted: Posted
+  #text = ''
+  readonly #waiting = new Set<() => void>()
+
+  constructor(first: DataPlaneReport) {
+    this.#posted = { serial: 0, report: first }
+  }
+
+  get posted(): Posted {
+    return this.#posted
+  }
+
+  /** Stores a new report, and wakes the callers that wait for one. A report that equals the last one is ignored. */
+  post(report: DataPlaneReport): void {
+    const text = JSON.stringify(report)
+    if (text === this.#text) return
+    this.#text = text
+    this.#posted = { serial: this.#posted.serial + 1, report }
+    for (const done of [...this.#waiting]) done()
+  }
+
+  /** Resolves when the current report's serial number differs from `serial`, or when the signal aborts. */
+  async changedSince(serial: number, signal: AbortSignal): Promise<void> {
+    if (serial !== this.#posted.serial || signal.aborted) return
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        this.#waiting.delete(done)
+        signal.removeEventListener('abort', done)
+        resolve()
+      }
+      this.#waiting.add(done)
+      signal.addEventListener('abort', done, { once: true })
+    })
   }
 }

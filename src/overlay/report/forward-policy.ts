@@ -4,7 +4,7 @@
 import { type DataPlaneProblem, FORWARD_DROPPED } from '../../api/data-plane.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
-import type { Command } from '../kernel/host-command.ts'
+import type { Command } from '../kernel/commands.ts'
 import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
 
 /** The fields that are read from the JSON of `nft`; see libnftables-json(5). */

@@ -2,6 +2,7 @@
 // packets from other nodes only, and lets containers reach the outside but not the host's protected ports and networks.
 
 import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
+import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
@@ -143,4 +144,78 @@ table inet ${name} {
   }
 }
 `
+}
+
+/**
+ * Number of rules in each chain.
+ * @param text a table in nft's syntax
+ */
+export function rulesByChain(text: string): ReadonlyMap<string, number> {
+  return new Map(
+    [...text.matchAll(/^\s+chain (\S+) \{\n([\s\S]*?)^\s+\}$/gm)].map(([, name = '', body = '']) => [
+      name,
+      body.split('\n').filter((line) => /^\s+[^\s#]/.test(line) && !/^\s+type \S+ hook /.test(line)).length,
+    ]),
+  )
+}
+
+/**
+ * Finds chains with missing rules and sets with missing elements in the host's table. It compares only numbers of rules and elements, since
+ * nft prints rules in another form than they were written. RuleKeeper finds other changes by comparing listings.
+ * @param listing output of `nft list table`
+ * @param rules expected number of rules by chain
+ * @param elements expected number of elements by set
+ * @returns names of the chains and sets that lack rules or elements, for log messages
+ */
+export function hostTableDamage(
+  listing: string,
+  rules: ReadonlyMap<string, number>,
+  elements: ReadonlyMap<string, number>,
+): readonly string[] {
+  const there = rulesByChain(listing)
+  const sets = elementsBySet(listing)
+  return [
+    ...[...rules].flatMap(([name, count]) => ((there.get(name) ?? -1) < count ? [`chain ${name}`] : [])),
+    ...[...elements].flatMap(([name, count]) => ((sets.get(name) ?? 0) < count ? [`set ${name}`] : [])),
+  ]
+}
+
+function elementsBySet(listing: string): ReadonlyMap<string, number> {
+  return new Map(
+    [...listing.matchAll(/^\s+(?:set|map) (\S+) \{\n([\s\S]*?)^\s\}$/gm)].map(([, name = '', body = '']) => {
+      const list = /elements = \{([^}]*)\}/.exec(body)?.[1] ?? ''
+      return [name, list.trim() === '' ? 0 : list.split(',').length]
+    }),
+  )
+}
+
+export interface HostLinks {
+  /**
+   * Names of the engine's bridges. Containers on cluster networks reach containers on these bridges only through published ports. The same
+   * always holds for `docker0`.
+   */
+  readonly engineBridges: readonly string[]
+  /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
+  readonly gatewayBridgeAddress: string
+  readonly hasTailscale: boolean
+  readonly lacksIpv6: boolean
+}
+
+export const NO_HOST_LINKS: HostLinks = {
+  engineBridges: [],
+  gatewayBridgeAddress: '',
+  hasTailscale: false,
+  lacksIpv6: false,
+}
+
+/** Creates the set elements that depend on other links of the host: the engine's bridges, and Tailscale. */
+export function hostLinksFragment(config: DataPlaneConfig, links: HostLinks): Fragment {
+  const { engineBridges, gatewayBridgeAddress, hasTailscale, lacksIpv6 } = links
+  const element = (set: string, key: string, value = ''): SetElement => ({ table: 'host', set, key, value })
+  return elementFragment([
+    ...engineBridges.map((name) => element('engine_bridges', `"${name}"`)),
+    ...(gatewayBridgeAddress === '' ? [] : [element('gateway_bridge', config.hostLinkAddress, gatewayBridgeAddress)]),
+    ...(hasTailscale ? [element('renamed_sources', config.wireguardSubnet)] : []),
+    ...(lacksIpv6 ? [{ ...element('without_ipv6', `"${config.dataPlaneLink}"`), table: 'dataPlane' as const }] : []),
+  ])
 }

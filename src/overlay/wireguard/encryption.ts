@@ -11,25 +11,27 @@ import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
-import { type Command, hostCommand } from '../kernel/host-command.ts'
+import { type Command, hostCommand } from '../kernel/commands.ts'
 import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
 import type { DesiredState, Self } from '../records/desired-state.ts'
-import { formatAnnouncement } from './announcement.ts'
 import type { TunnelDriver } from './driver.ts'
 import { KernelDriver } from './kernel-driver.ts'
 import { makeKey, readKeys, writeKeys } from './key-file.ts'
-import { deviceOf, type Slot, slotOf, wireguardPort } from './layout.ts'
 import { blackholeCommands, linkCommands, observeLinks } from './links.ts'
 import {
   deviceChanges,
+  deviceOf,
   type ObservedDevice,
   type OwnKey,
   planTunnels,
+  type Slot,
+  slotOf,
   type TunnelDevice,
   type TunnelPeer,
   type Tunnels,
+  wireguardPort,
 } from './plan.ts'
-import { nextRotation } from './rotation.ts'
+import { formatAnnouncement, nextRotation } from './rotation.ts'
 import { UserspaceDriver } from './userspace-driver.ts'
 
 export interface EncryptionOptions {

@@ -1,7 +1,7 @@
 // Driver for the kernel's own WireGuard. It runs the tool `wg`, since Node.js has no netlink sockets.
 
 import { CodedError } from '../../lib/errors.ts'
-import type { Command } from '../kernel/host-command.ts'
+import type { Command } from '../kernel/commands.ts'
 import type { TunnelDriver } from './driver.ts'
 import type { DeviceChange, ObservedDevice, ObservedPeer } from './plan.ts'
 

@@ -2,7 +2,7 @@
 // device is deleted, the kernel deletes its routes, too. Packets to its peers then take the blackhole route and
 // are discarded, instead of leaving unencrypted.
 
-import type { Command } from '../kernel/host-command.ts'
+import type { Command } from '../kernel/commands.ts'
 import { type ListedLink } from '../kernel/host-survey.ts'
 import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
 import type { Tunnels } from './plan.ts'

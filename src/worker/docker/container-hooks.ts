@@ -1,14 +1,12 @@
 // Runs each of a task's hooks once. The plan of the hooks (hook-plan.ts) and their progress are saved among the task's files. These files
 // survive a restart of swarmd, but not a reboot, which ends the task's container too.
 
-import type { CommandHook, HookPhase } from '../../api/hooks/task-hooks.ts'
+import { BEFORE_HOOK_OUTPUT, type CommandHook, type HookPhase } from '../../api/hooks/task-hooks.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type ObservedContainer, stepAborted, taskFailed } from '../executor.ts'
 import type { EngineClient } from './engine-client.ts'
-import { type HookEnd, hookError } from './hook-error.ts'
-import { type HookRun, runExec } from './hook-exec.ts'
-import { HookOutput } from './hook-output.ts'
+import { HookOutput, type HookRun, runExec } from './hook-exec.ts'
 import type { HookPlan, PlannedStep } from './hook-plan.ts'
 import { readStepOutput, removeStep, runStep } from './step-containers.ts'
 import type { TaskFiles } from './task-files.ts'
@@ -81,4 +79,24 @@ export class ContainerHooks {
       timer.cancel()
     }
   }
+}
+
+/** How a hook ended: its exit code, 'late' after a timeout, or the reason why it could not run. */
+export type HookEnd = number | 'late' | { readonly cause: string }
+
+/** The error message for a hook that has ended; empty after a success. */
+export function hookError(
+  phase: HookPhase,
+  { number, timeoutMs }: { readonly number: number; readonly timeoutMs: number },
+  end: HookEnd,
+  output: string,
+): string {
+  if (end === 0) return ''
+  const how =
+    typeof end === 'object'
+      ? `could not run: ${end.cause}`
+      : end === 'late'
+        ? `did not end within ${timeoutMs / 1000}s`
+        : `exited with ${end}`
+  return `${phase} step ${number} ${how}${output && `${BEFORE_HOOK_OUTPUT}${output}`}`
 }

@@ -1,7 +1,10 @@
-// Finds out from /proc whether a container runs. This also works while the engine is down.
+// Finds out from /proc whether a container runs, and on which TCP ports it accepts connections from outside. This also works while the
+// engine is down. The ports come from the kernel's socket table, so the container's program notices no connection.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { createReadStream, existsSync, readFileSync } from 'node:fs'
+import { readdir, readFile, readlink } from 'node:fs/promises'
 import type { ObservedContainer } from '../executor.ts'
+import { lines } from './engine-client.ts'
 
 export class ContainerProcesses {
   readonly #proc: string
@@ -26,4 +29,95 @@ export class ContainerProcesses {
     }
     return this.#areVisible || undefined
   }
+}
+
+interface Listener {
+  readonly port: number
+  readonly inode: string
+}
+
+type Table = (typeof TABLES)[number]
+
+const TABLES = ['tcp', 'tcp6'] as const
+const LISTEN = '0A'
+const PAGE_BYTES = 4096
+/**
+ * Matches the loopback addresses in the kernel's socket table: 127.0.0.0/8 (also mapped into IPv6) and ::1. The table shows each group of
+ * 32 bits in little-endian byte order.
+ */
+const LOOPBACK = /^(?:(?:0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/
+/** Limits of the search for a container's sockets. A server opens its listeners early, so the first processes and descriptors suffice. */
+const MAX_PROCESSES = 64
+const MAX_DESCRIPTORS = 256
+
+/** The container's listening ports, in ascending order; undefined if the container has ended or its process is not visible in `proc`. */
+export async function listeningPorts(
+  { pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>,
+  proc = '/proc',
+): Promise<readonly number[] | undefined> {
+  try {
+    if (!(await readFile(`${proc}/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
+    const all: Listener[] = []
+    for (const table of TABLES) if (socketsIn(proc, pid, table) !== 0) all.push(...(await listeners(proc, pid, table)))
+    const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
+    const ports = all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true).map(({ port }) => port)
+    return [...new Set(ports)].sort((a, b) => a - b)
+  } catch {
+    return undefined
+  }
+}
+
+/** See `Executor.socketCount`. */
+export function socketCount({ pid }: Pick<ObservedContainer, 'pid'>, proc = '/proc'): number | undefined {
+  try {
+    return socketsIn(proc, pid, 'tcp') + socketsIn(proc, pid, 'tcp6')
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Reads the number of TCP sockets from the kernel's counters; NaN if the counter is missing. With this number, the caller can skip an empty
+ * socket table, which takes milliseconds to read because the kernel searches all connections of the machine. The read is synchronous,
+ * because the thread pool would cost more than the read itself.
+ */
+function socketsIn(proc: string, pid: number, table: Table): number {
+  const counts = `${proc}/${pid}/net/${table === 'tcp' ? 'sockstat' : 'sockstat6'}`
+  // A kernel without IPv6 has no file sockstat6.
+  if (table === 'tcp6' && !existsSync(counts)) return 0
+  return Number(/^TCP6?: inuse (\d+)/m.exec(readFileSync(counts, 'utf8'))?.[1])
+}
+
+async function listeners(proc: string, pid: number, table: Table): Promise<readonly Listener[]> {
+  const found: Listener[] = []
+  const file = createReadStream(`${proc}/${pid}/net/${table}`, { highWaterMark: PAGE_BYTES })
+  for await (const line of lines(file)) {
+    const [number, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/)
+    if (number === 'sl') continue
+    // The listeners come first, and a busy server has thousands of connections after them.
+    if (state !== LISTEN) break
+    const [address = '', port = ''] = local.split(':')
+    if (!LOOPBACK.test(address)) found.push({ port: Number.parseInt(port, 16), inode })
+  }
+  return found
+}
+
+/** Whether the container is on the host's network. Its socket table then lists the sockets of the whole machine. */
+async function isOnHostNetwork(proc: string, pid: number): Promise<boolean> {
+  return (await readlink(`${proc}/${pid}/ns/net`)) === (await readlink('/proc/self/ns/net'))
+}
+
+/** Targets of the open file descriptors of the process and its descendants. Any of these processes may exit meanwhile. */
+async function descriptorsOf(proc: string, pid: number): Promise<ReadonlySet<string>> {
+  const targets = new Set<string>()
+  const pids = [String(pid)]
+  for (let at = 0; at < Math.min(pids.length, MAX_PROCESSES); at++) {
+    const folder = `${proc}/${pids[at]}`
+    const numbers = (await readdir(`${folder}/fd`).catch(() => [])).filter((name) => Number(name) < MAX_DESCRIPTORS)
+    for (const target of await Promise.all(numbers.map((name) => readlink(`${folder}/fd/${name}`).catch(() => ''))))
+      targets.add(target)
+    const children = await readFile(`${folder}/task/${pids[at]}/children`, 'utf8').catch(() => '')
+    pids.push(...children.split(' ').filter((child) => child !== ''))
+  }
+  return targets
 }

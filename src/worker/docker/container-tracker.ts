@@ -9,9 +9,8 @@ import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError } from './docker-over.ts'
-import type { EngineClient } from './engine-client.ts'
+import { type EngineClient, lines } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
-import { lines } from './lines.ts'
 import { type InspectedContainer, isIncomplete, observed } from './observed.ts'
 import { listSteps } from './step-containers.ts'
 
@@ -161,7 +160,7 @@ export class ContainerTracker {
     })()
     this.#inspections.set(containerId, look)
     const done = () => {
-      if (this.#inspections.get(containerId) === look) this.#looks.delete(containerId)
+      if (this.#inspections.get(containerId) === look) this.#inspections.delete(containerId)
     }
     look.then(done, done)
     return look

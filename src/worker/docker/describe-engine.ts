@@ -1,9 +1,9 @@
-// Turns GET /info into a node description, as Swarm shows it.
+// Reads the engine's answer to GET /info: the node's description as Swarm shows it, and the owner and SELinux label that files need so that
+// containers can read them.
 
 import type { NodeDescription } from '../../api/spec.ts'
 import { cut } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import type { SecurityInfo } from './engine-security.ts'
 
 export interface EngineInfo extends SecurityInfo {
   readonly Name: string
@@ -40,4 +40,25 @@ export function nodeDescription(info: EngineInfo, more: readonly EnginePlugin[] 
       Plugins: plugins.sort((a, b) => compareText(a.Type, b.Type) || compareText(a.Name, b.Name)),
     },
   }
+}
+
+/** The fields that are read from GET /info. */
+interface SecurityInfo {
+  readonly SecurityOptions?: readonly string[] | null
+  readonly DockerRootDir?: string
+}
+
+export interface EngineSecurity {
+  /** The user id that a container's root has on the host. The container's other users have higher ids. */
+  readonly rootUid: number
+  readonly rootGid: number
+  /** Whether the engine uses SELinux. A container can then read a file only if the file has the container's label. */
+  readonly needsLabels: boolean
+}
+
+export function engineSecurity({ SecurityOptions, DockerRootDir = '' }: SecurityInfo): EngineSecurity {
+  const has = (name: string) => (SecurityOptions ?? []).some((option) => option.split(',').includes(`name=${name}`))
+  // With userns-remap, the engine's data folder is named after the user id and group id that root in containers has on the host.
+  const [, uid = '0', gid = '0'] = (has('userns') && /\/(\d+)\.(\d+)\/?$/.exec(DockerRootDir)) || []
+  return { rootUid: Number(uid), rootGid: Number(gid), needsLabels: has('selinux') }
 }

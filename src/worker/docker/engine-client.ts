@@ -123,3 +123,23 @@ function unanswered(cause: unknown, signal: AbortSignal | undefined): CodedError
   const message = `the Docker Engine does not answer: ${errorMessage(cause)}`
   return new CodedError('ENGINE_UNAVAILABLE', message, { retryable: true, cause })
 }
+
+const LINE_CHARS_MAX = 1024 * 1024
+
+/**
+ * Splits a stream into its non-empty lines. The engine streams events and progress as one JSON object per line.
+ * @throws {CodedError} LINE_TOO_LONG, or the error of the stream
+ */
+export async function* lines(body: Readable): AsyncIterable<string> {
+  const decoder = new TextDecoder()
+  let rest = ''
+  for await (const chunk of body) {
+    rest += decoder.decode(chunk as Uint8Array, { stream: true })
+    const complete = rest.split('\n')
+    rest = complete.pop() ?? ''
+    for (const line of complete) if (line.trim() !== '') yield line
+    if (rest.length > LINE_CHARS_MAX)
+      throw new CodedError('LINE_TOO_LONG', 'the Docker Engine sent a line that is too long')
+  }
+  if (rest.trim() !== '') yield rest
+}

@@ -7,8 +7,7 @@ import type { WantedImage } from '../../api/images/next-image.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { MissingImage } from '../executor.ts'
-import type { ImagePuller } from './image-puller.ts'
-import type { PullStall } from './pull-watch.ts'
+import type { ImagePuller, PullStall } from './image-puller.ts'
 
 /** The result of a fetch. If the image is present, `name` is the name under which the engine has it. */
 export type FetchedImage = { readonly kind: 'present'; readonly name: string } | MissingImage

@@ -15,8 +15,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import { parseBytes } from '../../lib/go-text/units.ts'
 import type { Log } from '../../lib/log.ts'
 import type { ObservedContainer } from '../executor.ts'
-import type { EngineClient } from './engine-client.ts'
-import { lines } from './lines.ts'
+import { type EngineClient, lines } from './engine-client.ts'
 
 /** Content of the JSON file that is stored beside each hard link. */
 interface Note {

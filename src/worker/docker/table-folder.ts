@@ -18,7 +18,7 @@ import { SystemRandom } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { TABLE_FOLDER } from '../proxy/caddy-lookup.ts'
 import type { FileMount } from './container-body.ts'
-import type { EngineSecurity } from './engine-security.ts'
+import type { EngineSecurity } from './describe-engine.ts'
 import type { TaskFiles } from './task-files.ts'
 
 const TABLE = 'table'

@@ -11,7 +11,7 @@ import { expandText, templateContext } from '../../api/task-template.ts'
 import { errorMessage, unlessMissing } from '../../lib/errors.ts'
 import { type ResolvedTask, taskFailed } from '../executor.ts'
 import type { FileMount } from './container-body.ts'
-import type { EngineSecurity } from './engine-security.ts'
+import type { EngineSecurity } from './describe-engine.ts'
 import { payloadFunctions } from './expand-spec.ts'
 
 /** The file system types of tmpfs and ramfs, as statfs returns them. */

@@ -5,10 +5,9 @@ import { blindSite } from '../../api/http/blind-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasFront, type ProxySettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { ACCESS_LOG, LOG_FIELDS } from './caddy-access-log.ts'
-import { FAILURE_PAGES, LOGS } from './caddy-failures.ts'
-import { forwardedHeaders } from './caddy-forwarded-headers.ts'
+import { ACCESS_LOG, ACCESS_LOGGER, LOG_FIELDS } from './caddy-access-log.ts'
 import { frontFields, frontRoutes, ifFrontHasHttps } from './caddy-front.ts'
+import { forwardedHeaders } from './caddy-headers.ts'
 import { HostTree } from './caddy-host-tree.ts'
 import {
   CONNECTION_POLICIES,
@@ -20,6 +19,36 @@ import {
   namedRoutes,
 } from './caddy-lookup.ts'
 import { answer, type CaddyRoute, type Dialect } from './caddy-routes.ts'
+
+const STATUS = '{http.error.status_code}'
+
+/** The routes for the `errors` field of a Caddy server. Without them, Caddy answers a failed request with an empty page. */
+const FAILURE_PAGES: readonly CaddyRoute[] = [
+  ...(
+    [
+      [502, 'The service gave no valid answer.'],
+      [503, 'The service has no running task.'],
+      [504, 'The service did not answer in time.'],
+    ] as const
+  ).map(([status, text]) => ({
+    match: [{ vars: { [STATUS]: [String(status)] } }],
+    handle: [answer(status, `${text}\n`)],
+  })),
+  { handle: [{ ...answer(0, '{http.error.status_text}\n'), status_code: STATUS }] },
+]
+
+/**
+ * Caddy's log settings, which give one line for each failed request. `failures` has the level DEBUG, because Caddy writes that line at
+ * DEBUG if an error page has handled the failure. Two noisy loggers are excluded: the reverse proxy logs each lookup of a service without
+ * tasks, and the TLS handshake logs each unknown host name.
+ */
+export const LOGS = {
+  default: {
+    level: 'WARN',
+    exclude: ['http.handlers.reverse_proxy', 'http.log.error', 'tls.handshake', ACCESS_LOGGER],
+  },
+  failures: { level: 'DEBUG', include: ['http.log.error'] },
+} as const
 
 export const ADMIN_SOCKET = 'admin.sock'
 

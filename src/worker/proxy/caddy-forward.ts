@@ -1,13 +1,49 @@
-// How Caddy passes a request to a task, and when it tries another one.
+// How Caddy passes a request to a task: which task it chooses, when it tries another one, and which responses it compresses.
 
 import { BACKEND_SUFFIX } from '../../api/http/backend-address.ts'
+import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend } from '../../api/http/site.ts'
 import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
-import { COMPRESSION } from './caddy-compression.ts'
 import { ONLY_CLIENT } from './caddy-front.ts'
 import type { HeaderChanges } from './caddy-headers.ts'
-import { type Dialect, page, whenMatches } from './caddy-routes.ts'
-import { selectionPolicy } from './caddy-sticky.ts'
+import { type CaddyRoute, type Dialect, page, whenMatches } from './caddy-routes.ts'
+
+const TYPES: readonly string[] = [
+  ...['html', 'css', 'plain', 'javascript', 'csv', 'markdown', 'calendar', 'vtt', 'x-'].map((type) => `text/${type}*`),
+  ...['json', 'javascript', 'x-javascript', 'xml', 'wasm'].map((type) => `application/${type}*`),
+  ...['*+json*', '*+xml*', 'text/xml*', 'font/ttf*', 'font/otf*', 'image/x-icon*', 'image/vnd.microsoft.icon*'],
+]
+
+/** Restores the task's ETag. The encoder adds a suffix, and the task would not recognise that tag in If-Match or If-Range. */
+const KEEP_ETAG = {
+  handler: 'headers',
+  response: { require: { headers: { Etag: [] } }, set: { Etag: ['{http.reverse_proxy.header.Etag}'] } },
+} as const
+
+const ENCODE = {
+  handler: 'encode',
+  encodings: { zstd: {}, gzip: {} },
+  prefer: ['zstd', 'gzip'],
+  match: { headers: { 'Content-Type': [] } },
+} as const
+
+/**
+ * The `handle_response` entries that make a reverse proxy compress. Caddy's encoder delays the headers of every response that passes it,
+ * even one that it does not compress. So these entries check the task's response headers first, and use the encoder only if they match.
+ * Status 206 is left out: its range refers to uncompressed bytes.
+ */
+const COMPRESSION: readonly object[] = [
+  {
+    match: {
+      status_code: [200, 201, 202, 203, 207, 4, 5],
+      headers: { 'Content-Type': TYPES, 'Content-Encoding': null },
+    },
+    routes: [
+      { match: [{ not: [{ method: ['HEAD'] }] }], handle: [KEEP_ETAG, ENCODE] },
+      { handle: [{ handler: 'copy_response' }] },
+    ],
+  },
+]
 
 /** How long a request waits for a task that accepts it. */
 const RETRY_MS = 5_000
@@ -123,4 +159,39 @@ function tlsOf({ name, roots, verifies }: Trust): object {
     ca: roots && { provider: 'inline', trusted_ca_certs: roots },
     insecure_skip_verify: !verifies,
   }
+}
+
+/**
+ * How Caddy chooses a task. For a sticky service, a cookie keeps each client on one task. The cookie's value is a hash of the task's
+ * address, the same on every node.
+ */
+function selectionPolicy(backend: Backend): object {
+  return backend.sticky
+    ? { policy: 'cookie', name: cookieOf(backend), secret: backend.serviceId }
+    : { policy: 'random' }
+}
+
+/** A matcher for the clients that this sticky service has served. */
+export function hasCookieOf(backend: Backend): object {
+  return { header_regexp: { Cookie: { pattern: String.raw`\b\Q${cookieOf(backend)}\E=` } } }
+}
+
+/**
+ * Version 0.2.0 used one sticky cookie for all services. This renames that cookie in a request to the service's own cookie name, if the
+ * request lacks that one. The old value selects a task only in the service that has set it.
+ */
+export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
+  if (backend.sticky !== STICKY_COOKIE) return []
+  const rename = { search_regexp: String.raw`\b${STICKY_COOKIE}=`, replace: `${cookieOf(backend)}=` }
+  return [
+    {
+      match: [{ not: [hasCookieOf(backend)] }],
+      handle: [{ handler: 'headers', request: { replace: { Cookie: [rename] } } }],
+    },
+  ]
+}
+
+/** The name of a service's sticky cookie. Services can share a host, so each gets its own name, unless the user has chosen one. */
+function cookieOf({ sticky = '', serviceId }: Backend): string {
+  return sticky === STICKY_COOKIE ? `${sticky}_${serviceId.slice(0, 12)}` : sticky
 }

@@ -3,11 +3,10 @@
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend, SiteRoute } from '../../api/http/site.ts'
 import { logAs } from './caddy-access-log.ts'
-import { type Forwarding, forward } from './caddy-forward.ts'
+import { adoptSharedCookie, type Forwarding, forward, hasCookieOf } from './caddy-forward.ts'
 import { lateChanges } from './caddy-headers.ts'
 import type { CaddyRoute, Dialect } from './caddy-routes.ts'
 import { stepRoutes } from './caddy-steps.ts'
-import { adoptSharedCookie, hasCookieOf } from './caddy-sticky.ts'
 
 export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialect: Dialect): readonly CaddyRoute[] {
   // The main service and the canary must both be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.

@@ -6,7 +6,6 @@ import { promisify } from 'node:util'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { lingerRules } from './linger-rules.ts'
 
 export interface HoldOptions {
   /** path of the network namespace of the proxy's container */
@@ -82,4 +81,38 @@ export async function holdConnections(
     await inside(['nft', `delete ${TABLE}`])
     if (/counter packets [1-9]/.test(rules)) await sleep(clock, REOPEN_MS, signal)
   }
+}
+
+const LINGER_TABLE = 'inet swarmctl_linger'
+const FAMILIES = [
+  { header: 'ip', type: 'ipv4_addr', peer: /\s(?:\[::ffff:)?([\d.]+)\]?:(\d+)\s*$/ },
+  { header: 'ip6', type: 'ipv6_addr', peer: /\s\[([\da-f:]+)\]:(\d+)\s*$/ },
+] as const
+
+/**
+ * Protects the end of slow HTTP/2 downloads during a reload. Caddy closes an old connection a second after its last write, when megabytes
+ * may still wait in the kernel. The client's next frame would make the kernel reset the connection and discard them. So these rules drop
+ * data that a client sends to such a closed socket. The client's acknowledgements still pass. Returns an nftables script that protects
+ * these connections, for the proxy's network namespace. Connections that were protected at earlier reloads stay protected.
+ * @param connections the output of `ss -Htn`
+ */
+function lingerRules(connections: string): string {
+  const each = FAMILIES.map(({ header, type, peer }) => {
+    const [set, client] = [`old_${header}`, `${header} saddr . tcp sport`]
+    const peers = connections.split('\n').flatMap((line) => peer.exec(line)?.slice(1).join(' . ') ?? [])
+    return `
+      add set ${LINGER_TABLE} ${set} { type ${type} . inet_service; flags dynamic, timeout; timeout 1d; size 1000000; }
+      add rule ${LINGER_TABLE} input tcp flags & syn == syn ${client} @${set} delete @${set} { ${client} }
+      add rule ${LINGER_TABLE} input tcp flags & psh == psh tcp dport @shows_owner ${client} @${set} drop
+      ${peers.length > 0 ? `add element ${LINGER_TABLE} ${set} { ${peers.join(', ')} }` : ''}`
+  })
+  // The rules recognise a closed socket by its having no owner (`skuid`). To be safe, they drop nothing on a port until `skuid` has shown
+  // an owner for an open socket there.
+  return `add table ${LINGER_TABLE}
+    add set ${LINGER_TABLE} shows_owner { type inet_service; flags dynamic; }
+    add chain ${LINGER_TABLE} input { type filter hook input priority filter; }
+    flush chain ${LINGER_TABLE} input
+    add rule ${LINGER_TABLE} input iif lo accept
+    add rule ${LINGER_TABLE} input tcp dport { 80, 443 } meta skuid >= 0 add @shows_owner { tcp dport } accept
+    ${each.join('')}\n`
 }

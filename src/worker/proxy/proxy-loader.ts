@@ -9,8 +9,7 @@ import { caddyConfig } from './caddy-config.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, hashOf } from './chains.ts'
 import { COMMON_SITE } from './common-site.ts'
-import { otherNames } from './other-names.ts'
-import { type TableFiles, tableFiles } from './table-files.ts'
+import { otherNames, type TableFiles, tableFiles } from './table-files.ts'
 
 /** The parts of a proxy's configuration that belong to no site: the thumbprint of the ACME account's key, and the proxy's settings. */
 export interface Frame {

@@ -13,11 +13,10 @@ import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ObservedContainer } from '../executor.ts'
-import { decodeHistory, encodeHistory } from './history-format.ts'
 import { historyRows } from './history-rows.ts'
 import type { Meter } from './meter.ts'
 import { RATE_MIN_MS, TaskSampler, type Use } from './task-sampler.ts'
-import { type Owner, UsageHistory } from './usage-history.ts'
+import { decodeHistory, encodeHistory, type Owner, UsageHistory } from './usage-history.ts'
 import { type ServiceTotals, UsageTotals } from './usage-totals.ts'
 
 export interface HistoryStorage {

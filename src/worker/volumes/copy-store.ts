@@ -16,11 +16,9 @@ import { BlockReceiver } from './blocks/block-receiver.ts'
 import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { namesIn, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
-import { EarlySync } from './early-sync.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
-import { markOutdated } from './outdated-marks.ts'
-import { receiveTree } from './rsync.ts'
+import { markOutdated, receiveTree } from './rsync.ts'
 
 export class CopyStore {
   readonly #root: string
@@ -170,4 +168,36 @@ async function readSince(path: string): Promise<readonly string[]> {
 
 function isId(text: string): boolean {
   return /^[0-9a-z]{1,64}$/.test(text)
+}
+
+const STEP_BYTES = 64 * 1024 * 1024
+
+/**
+ * Syncs a copy to the disk while it arrives. Otherwise the kernel would cache gigabytes, and the transfer would have to wait for all of
+ * them at its end.
+ */
+class EarlySync {
+  readonly #path: string
+  #syncing: Promise<void> | undefined
+  #syncedBytes = 0
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** @param bytes total bytes transferred so far */
+  onWritten(bytes: number): void {
+    if (this.#syncing || bytes - this.#syncedBytes < STEP_BYTES) return
+    this.#syncedBytes = bytes
+    this.#syncing = syncDisk(this.#path).then(() => {
+      this.#syncing = undefined
+    })
+    this.#syncing.catch(() => {}) // `finish` throws it
+  }
+
+  /** Resolves when all data is on disk. Also throws the error of an earlier sync, since the kernel reports a failed write only once. */
+  async finish(): Promise<void> {
+    await this.#syncing
+    await syncDisk(this.#path)
+  }
 }

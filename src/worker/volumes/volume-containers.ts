@@ -1,6 +1,6 @@
 // The containers that write to a volume: finds them, runs hooks in them, and pauses them for a limited time.
 
-import { rm, writeFile } from 'node:fs/promises'
+import { readFile, rm, writeFile } from 'node:fs/promises'
 import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -9,8 +9,7 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from '../docker/container-body.ts'
 import { isEngineError } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
-import { textIn } from './directories.ts'
-import { freezerOf } from './freezer.ts'
+import { namesIn, textIn } from './directories.ts'
 
 const HOOK_TIMEOUT_MS = 600_000
 const MAX_HOOK_OUTPUT = 300
@@ -224,4 +223,25 @@ function isAlive({ State }: Listed): boolean {
 
 function nameOf({ Names, Id }: Listed): string {
   return Names[0]?.slice(1) ?? Id
+}
+
+const CGROUP_ROOT = '/sys/fs/cgroup'
+
+/**
+ * Gives direct access to a container's cgroup, for the one case in which the engine cannot unpause it (see `#resumeOne`). Returns a
+ * function that freezes or thaws the container; undefined if no process of it is found.
+ */
+async function freezerOf(containerId: string): Promise<((isFrozen: boolean) => Promise<void>) | undefined> {
+  // The pattern ends at the container's own cgroup, because a container with an init system has child cgroups.
+  const path = `(/(?:.*?/)?[^/\\n]*${containerId}[^/\\n]*)`
+  for (const pid of (await namesIn('/proc')).filter((name) => /^\d+$/.test(name))) {
+    const groups = await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') // the process may have ended
+    if (!groups.includes(containerId)) continue
+    const [, first] = new RegExp(`^\\d+:freezer:${path}`, 'm').exec(groups) ?? []
+    if (first)
+      return (isFrozen) => writeFile(`${CGROUP_ROOT}/freezer${first}/freezer.state`, isFrozen ? 'FROZEN' : 'THAWED')
+    const [, second] = new RegExp(`^0::${path}`, 'm').exec(groups) ?? []
+    if (second) return (isFrozen) => writeFile(`${CGROUP_ROOT}${second}/cgroup.freeze`, isFrozen ? '1' : '0')
+  }
+  return undefined
 }

@@ -10,10 +10,9 @@ import { setAside } from '../../lib/files/set-aside.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, parseTime } from '../../lib/time/clock.ts'
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
-import { textIn } from './directories.ts'
+import { hasChangedSince, textIn } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
-import { hasChangedSince } from './recent-files.ts'
 
 export interface MarkedVolume {
   /** the volume's name; for a kept volume (one that holds replaced data), the name of the original volume */

@@ -4,7 +4,7 @@
 import { type HookPhase, taskHooks } from '../../../src/api/hooks/task-hooks.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
-import { type HookEnd, hookError } from '../../../src/worker/docker/hook-error.ts'
+import { type HookEnd, hookError } from '../../../src/worker/docker/container-hooks.ts'
 import { stepAborted, taskFailed } from '../../../src/worker/executor.ts'
 
 interface Run {

@@ -7,7 +7,7 @@ import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
 import { WITNESS_ANSWER_MS } from '../../../src/overlay/control/control-protocol.ts'
 import { type WatchedMachine, Witness } from '../../../src/overlay/witness/witness.ts'
-import type { WitnessHost } from '../../../src/worker/shutdown/departure.ts'
+import type { WitnessHost } from '../../../src/worker/shutdown/planned-stop.ts'
 import type { SimulatedEngine } from './simulated-engine.ts'
 
 export class SimulatedWitness implements WitnessHost {
