@@ -397,9 +397,7 @@ export class NodeDataPlane {
     this.#names.changed(keys)
   }
 
-  /**
-   * Finds the end points whose network link is missing. No container can join a network while this runs, since `#kernel` is not set yet.
-   */
+  /** Finds the end points whose network link is missing. No container can join a network meanwhile, since `#kernel` is not set yet. */
   async #findLinkless(kernel: KernelDataPlane): Promise<void> {
     const ids = [...this.engine.locals()].map(({ endpointId }) => endpointId)
     const links = ids.length > 0 ? await kernel.linkNames() : new Set()

@@ -94,10 +94,7 @@ export interface Executor {
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
    */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
-  /**
-   * Whether the process of a container that was last seen running still exists; undefined if that cannot be seen. It works while the engine
-   * is down.
-   */
+  /** Whether the process of a container that was last seen running still exists; undefined if unknown. Works while the engine is down. */
   runs(container: ObservedContainer): boolean | undefined
   /**
    * The TCP ports on which the container listens now, in ascending order, except those bound to loopback. undefined if the container does

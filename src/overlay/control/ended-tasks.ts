@@ -12,10 +12,7 @@ export function writeEndedTasks(stateDirectory: string, taskIds: readonly string
   return writeFileDurably(join(stateDirectory, FILE), JSON.stringify({ format: FORMAT, taskIds }), 0o600)
 }
 
-/**
- * Reads the ids of the ended tasks. If the file is missing or unreadable, the list is empty, and tasks that had exited on their own run
- * once more.
- */
+/** Reads the ids of the ended tasks; none if the file is missing or unreadable. Tasks that had exited on their own then run once more. */
 export async function readEndedTasks(stateDirectory: string): Promise<readonly string[]> {
   try {
     const text = await readFile(join(stateDirectory, FILE), 'utf8')

@@ -33,10 +33,7 @@ export interface DnsServerOptions {
    * all addresses, for queries to the gateway address of an overlay.
    */
   readonly udp: readonly dgram.Socket[]
-  /**
-   * The TCP servers. They must be created with `allowHalfOpen`, since clients may end their side of a connection before they have all
-   * answers.
-   */
+  /** The TCP servers. They need `allowHalfOpen`, since clients may end their side of a connection before they have all answers. */
   readonly tcp: readonly net.Server[]
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>

@@ -183,9 +183,7 @@ const SOA = encodeRecord(TYPE.SOA, 0, SOA_DATA)
 
 export interface Reply {
   readonly rcode: number
-  /**
-   * The answer's records, as `encodeRecord` returns them. The answer starts with the record at index `first`, and wraps around at the end.
-   */
+  /** The answer's records, from `encodeRecord`. The answer starts with the record at index `first`, and wraps around at the end. */
   readonly records: readonly Buffer[]
   readonly first: number
   /** Sets the flag AA: the name belongs to the cluster. */

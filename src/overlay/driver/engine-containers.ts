@@ -43,10 +43,7 @@ interface Run {
   readonly signal: AbortSignal
   readonly tasks: Set<string>
   readonly networks: Map<string, ListedNetwork>
-  /**
-   * The engine's data directory. Empty until the engine answers requests: a starting engine calls its network drivers before it serves its
-   * API.
-   */
+  /** The engine's data directory; empty until the engine's API answers. A starting engine calls its network drivers before that. */
   dataRoot: string
 }
 

@@ -4,10 +4,7 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 
-/**
- * The buffer for reading a file. Its size limits how much is read, since a router may have a million routes. Audits find changes in the
- * rest.
- */
+/** This buffer limits how much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
 const buffer = Buffer.alloc(256 * 1024)
 /** Size of one read. It is small because, for a file in /proc/sys, the kernel allocates and clears as much memory as a read asks for. */
 const READ_BYTES = 2048

@@ -161,10 +161,7 @@ function keepsMtu({ ifname, linkinfo }: RawLink): boolean {
   return ifname === 'lo' || (linkinfo?.info_kind === 'veth' && !ifname.startsWith(BRIDGE_PORT_PREFIX))
 }
 
-/**
- * The properties with which a link was created; `undefined` for the loopback device and the link to the host, which DesiredKernel does not
- * create.
- */
+/** The properties with which a link was created; `undefined` for links that DesiredKernel does not create, such as `lo`. */
 function linkMake({ ifname, address = '', linkinfo }: RawLink): LinkMake | undefined {
   const data = linkinfo?.info_data
   switch (linkinfo?.info_kind ?? '') {

@@ -84,10 +84,7 @@ export class PathWatch {
   #noticeTurn: number
   /** Paths whose full-sized probe packet has not come back yet. The value is the size of the largest smaller packet that has come back. */
   readonly #open = new Map<Watched, number>()
-  /**
-   * The paths to probe again at the next step, to confirm a change of their state. This set and `#broken` are used as queues, in insertion
-   * order.
-   */
+  /** The paths to probe again soon, to confirm a change of their state. This set and `#broken` are queues, in insertion order. */
   readonly #inDoubt = new Set<Watched>()
   readonly #broken = new Set<Watched>()
   readonly #deadOfPeers = new Map<string, readonly string[]>()

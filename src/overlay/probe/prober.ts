@@ -8,10 +8,7 @@ import { errorCode } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ProbeTarget } from './probe-plan.ts'
 
-/**
- * The timeout of one connection attempt. It must be less than 1 s: after 1 s the kernel repeats a lost SYN packet, and the loss would not
- * be noticed.
- */
+/** The timeout of one connection attempt. It must be below 1 s, when the kernel repeats a lost SYN packet and so hides the loss. */
 const ANSWER_WITHIN_MS = 900
 const BETWEEN_MS = 20
 /** After this number of connection attempts without any answer, a target gets no further ones. */

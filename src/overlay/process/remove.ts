@@ -75,10 +75,7 @@ async function removeAll(
   say(`removed ${options.stateDirectory}`)
 }
 
-/**
- * Whether a process listens on the unix socket. It reads /proc instead of connecting, because a connection would make systemd start
- * swarmd-net.
- */
+/** Whether a process listens on the unix socket. It reads /proc, because a connection would make systemd start swarmd-net. */
 async function hasListener(path: string): Promise<boolean> {
   const sockets = await readFile('/proc/net/unix', 'utf8')
   return sockets.split('\n').some((line) => line.endsWith(` ${path}`) && line.split(' ')[3] === LISTENING)

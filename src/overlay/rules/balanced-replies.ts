@@ -28,15 +28,9 @@ const PASSING_MARK = 0x40000
  * timeout.
  */
 const LASTING = '5d'
-/**
- * The rules treat a connection as established if its remaining conntrack timeout is longer than this. conntrack gives other connections a
- * shorter timeout.
- */
+/** The rules treat a connection as established if its remaining conntrack timeout exceeds this. Other states have shorter timeouts. */
 const LASTS_LONGER_THAN = '10m'
-/**
- * Like LASTS_LONGER_THAN, but for TCP connections. It is lower because conntrack cuts the timeout to 5 minutes while data or a FIN is
- * unacknowledged.
- */
+/** LASTS_LONGER_THAN for TCP. It is lower because conntrack cuts the timeout to 5 minutes while data or a FIN is unacknowledged. */
 const TCP_LASTS_LONGER_THAN = '4m'
 /**
  * How long UDP flows and opening or closed TCP connections stay in the set of noted connections after the client's last packet. This must

@@ -289,10 +289,7 @@ export class Encryption {
     done.push(...changes.map(({ kind }) => `${device.name}: ${kind}`))
   }
 
-  /**
-   * Disables IPv6 on a new device, and sets loose reverse path filtering: during a key rotation, requests and replies may use different
-   * devices.
-   */
+  /** Disables IPv6 on a device, and loosens its reverse path filter: in a key rotation, requests and replies may use different devices. */
   async #adjust(name: string): Promise<void> {
     const settings = `echo 1 >/proc/sys/net/ipv6/conf/${name}/disable_ipv6; echo 2 >/proc/sys/net/ipv4/conf/${name}/rp_filter`
     await this.#command(['sh', '-c', settings])
@@ -383,10 +380,7 @@ function subnetOf(self: Self | undefined): string {
   return halvesOf(completeRanges(self?.ranges)).wireguard
 }
 
-/**
- * Whether this node needs WireGuard tunnels. A node without encrypted networks still needs them if it forwards published ports to tasks on
- * encrypted networks.
- */
+/** Whether this node needs WireGuard: it has an encrypted network, or it forwards published ports to tasks on such a network. */
 function isNeeded(state: DesiredState): boolean {
   for (const network of state.networks.values()) if (network.encrypted) return true
   for (const endpoint of state.endpoints.values()) if (endpoint.encrypted) return true

@@ -106,10 +106,7 @@ export class AssignmentReceiver {
     })
   }
 
-  /**
-   * Resends each task's status if it is newer than the one that the leader has. A new leader may lack even statuses that the previous
-   * leader has acknowledged.
-   */
+  /** Resends each status that is newer than the one the leader has. A new leader may lack statuses that the previous one acknowledged. */
   #reportNews(): void {
     const { assignments, tasks, statuses } = this.#options
     for (const task of assignments.tasks()) {

@@ -16,10 +16,7 @@ export interface CleanUpOptions {
   /** images of this node's tasks, including ended tasks */
   readonly taskImages: () => readonly string[]
   readonly underPressure: () => boolean
-  /**
-   * Stores on disk since when each image has been unused. Otherwise, on a node that restarts daily, no image would ever get old enough to
-   * be removed.
-   */
+  /** Stores on disk since when each image has been unused. Otherwise no image would get old enough on a node that restarts daily. */
   readonly memory: {
     read(): Promise<unknown>
     write(value: unknown): Promise<void>

@@ -138,10 +138,7 @@ export class DockerExecutor implements Executor {
    */
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
-  /**
-   * Ids of tasks that are only on overlay networks. Their containers have at most one gateway, so they need no `#adaptToOtherNetworks` after their
-   * start.
-   */
+  /** Ids of tasks that are only on overlay networks. Their containers need no `#adaptToOtherNetworks` after their start. */
   readonly #withOneGateway = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined

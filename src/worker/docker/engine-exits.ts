@@ -38,10 +38,7 @@ export class EngineExits {
     this.#endedTasks = endedTasks
   }
 
-  /**
-   * Records which engine process is about to list its containers. Call the returned function after the listing. Throws the errors of
-   * EngineClient.
-   */
+  /** Records which engine process is about to list its containers. Call the result after the listing. Throws as EngineClient does. */
   async lists(engine: EngineClient, signal: AbortSignal): Promise<() => void> {
     const seenMs = this.#clock.wallMs()
     const [startedAt, info] = await Promise.all([this.#askStart(signal), engine.docker(signal).info()])

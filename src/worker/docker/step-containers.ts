@@ -27,10 +27,7 @@ export async function runStep(run: HookRun, step: PlannedStep): Promise<number> 
   return (await container.wait()).StatusCode
 }
 
-/**
- * Creates and starts the step's container. It takes no signal, because an aborted creation could still complete after the container's
- * removal.
- */
+/** Creates and starts the step's container. It cannot be aborted: an aborted creation could complete after the container's removal. */
 async function start({ engine, containerId }: HookRun, { name, body, laterEndpoints }: PlannedStep): Promise<void> {
   // The step's container has the task's addresses and hosts file, so it needs the task's host name too.
   const named = body.NetworkingConfig ? { Hostname: containerId.slice(0, HOSTNAME_LENGTH), ...body } : body

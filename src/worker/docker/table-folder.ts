@@ -40,10 +40,7 @@ export async function tableMount(
   return { source, target: TABLE_FOLDER }
 }
 
-/**
- * Reads and writes one proxy's files. The calls are synchronous, which is harmless on tmpfs. No method recreates the task's folder after
- * its removal.
- */
+/** Reads and writes one proxy's files synchronously, which is harmless on tmpfs. No method recreates a removed task's folder. */
 export class TableFolder {
   readonly #folder: string
   readonly #clock: Clock

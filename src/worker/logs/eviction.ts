@@ -30,19 +30,13 @@ export function taskRoomBytes({ sizeBytes }: KeptLogSettings): number {
   return Math.min(KEPT_LIMITS.sizeBytes, sizeBytes * TASK_SHARE)
 }
 
-/**
- * The number of bytes that a log is charged against the size limit. Each log is charged a minimum, so that the size limit also limits the
- * number of logs.
- */
+/** The bytes that a log is charged against the size limit. There is a minimum, so that this limit also bounds the number of logs. */
 export function costOf({ sizeBytes }: HeldLog, bounds: KeptLogSettings): number {
   const onDisk = Math.ceil(sizeBytes / DISK_BLOCK_BYTES) * DISK_BLOCK_BYTES
   return Math.max(onDisk, Math.floor(bounds.sizeBytes / KEPT_LIMITS.logs))
 }
 
-/**
- * Identifies the service that a log belongs to. Uses names, not ids, so that a service which is removed and deployed again still counts as
- * the same service.
- */
+/** Identifies a log's service by name, not by id, so that a service which is removed and deployed again still counts as the same one. */
 export function ownerOf({ origin }: HeldLog): string {
   return `${origin.serviceName}/${origin.stack ?? ''}`
 }

@@ -67,10 +67,7 @@ export class LogKeeper {
   readonly #urgent = new Set<Entry>()
   readonly #busy = new Map<Entry, Promise<void>>()
   readonly #loaded = new AbortController()
-  /**
-   * The limits for kept logs; undefined until a leader has sent them. No defaults apply until then, because they could evict logs that
-   * should stay.
-   */
+  /** The limits for kept logs; undefined until a leader has sent them. Defaults are not used, since they could evict wanted logs. */
   #settings: KeptLogSettings | undefined
   /** the signal that was passed to `run`; set once the log store is loaded */
   #running: AbortSignal | undefined

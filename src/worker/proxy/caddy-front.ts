@@ -12,10 +12,7 @@ export const SCHEME = '{http.vars.scheme}'
  */
 export const ONLY_CLIENT = { 'X-Forwarded-For': [CLIENT] } as const
 
-/**
- * Matches an X-Forwarded-Proto whose last value is https or wss. If a CDN or load balancer appends to the header, the last value is the one
- * that it has added.
- */
+/** Matches an X-Forwarded-Proto whose last value is https or wss. The last value is the one that a CDN or load balancer has appended. */
 const SAYS_HTTPS = String.raw`(?i)(?:^|,)\s*(?:https|wss)\s*$`
 
 /** The client address that is used if a trusted proxy's header has no valid address. */

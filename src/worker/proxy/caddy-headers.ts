@@ -104,10 +104,7 @@ function changesOf(headers: readonly Header[]): HeaderChanges {
   }
 }
 
-/**
- * Separators in header names. CGI, WSGI and PHP turn all of them into `_`, so an application cannot distinguish names that differ only in
- * them.
- */
+/** CGI, WSGI and PHP turn these characters of a header's name into `_`, so an application cannot tell such names apart. */
 const SEPARATORS: readonly string[] = ['-', '_', '.']
 
 const FORWARDED: readonly string[] = ['For', 'Host', 'Method', 'Port', 'Prefix', 'Proto', 'Server', 'Uri', 'Tls*']

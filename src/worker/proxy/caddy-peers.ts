@@ -17,10 +17,7 @@ const NOT_FOR_PEERS: readonly string[] = ['Connection', 'Upgrade', 'Expect', 'X-
 const NOTHING = { handler: 'vars' } as const
 const ORIGIN = `${SCHEME}%3A%2F%2F{http.request.hostport}`
 
-/**
- * Returns routes that ask an auth server about each request. A 2xx response lets the request continue. Any other response is sent to the
- * client.
- */
+/** Routes that ask an auth server about each request. A 2xx response lets the request continue; any other is sent to the client. */
 export function forwardAuthRoutes(step: ForwardAuth): readonly CaddyRoute[] {
   const { peer, uri, sent, signIn, resolvesLocation } = step
   const set = {

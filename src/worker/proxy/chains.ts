@@ -27,10 +27,7 @@ const OPEN_PLACES: readonly RegExp[] = [
   /^vars\.(?!handler$)/,
   /^map\.source$/,
 ]
-/**
- * Matches the JSON paths of Caddy's path matchers. Caddy turns their patterns to lower case when it loads them, so `chainOf` also stores
- * them in lower case.
- */
+/** Matches the JSON paths of path matchers. Caddy turns their patterns to lower case when it loads them, so `chainOf` does that too. */
 const PATH_MATCHER = /^match(?:\.not)*\.path$/
 const PLACEHOLDER = /(\{[^{}]*\})/
 /** Characters that cannot be stored in the table: a file name cannot hold them, or Caddy would read them as an escape or placeholder. */

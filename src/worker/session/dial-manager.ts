@@ -5,10 +5,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Connection, Dialer, LeaderOnly } from '../../lib/net/connection.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
-/**
- * The dial timeout if the leader is busy. It is longer, because otherwise workers would give up on each connection before the leader gets
- * to accept it.
- */
+/** The dial timeout for a busy leader. With a shorter one, workers would give up each connection before the leader accepts it. */
 const BUSY_DIAL_TIMEOUT_MS = 8_000
 
 /** How long a node stream may take to close. This is long, because a megabyte may still be in transit on a slow network. */

@@ -25,10 +25,7 @@ export interface Attempt extends ManagerRoute {
 }
 
 const PAUSE_MS = { first: 50, max: 3_000 } as const
-/**
- * The pauses between attempts, per node of the cluster. They grow with the cluster, because each attempt costs a manager about a
- * millisecond.
- */
+/** The pauses between attempts grow by this much with each node, because an attempt costs a manager about a millisecond. */
 const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
 const GROWTH = 1.4
 /** Upper limits for a pause and a timeout, as shares of the time after which the leader counts this node as down. */

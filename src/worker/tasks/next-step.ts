@@ -18,10 +18,7 @@ export interface TaskView {
   readonly dependencies: 'present' | 'missing'
   /** true if the container is being stopped because its health check has failed */
   readonly unhealthy: boolean
-  /**
-   * Whether the task must be drained. It is `due` while clients may still be connected: their connections should end before the container
-   * gets its stop signal.
-   */
+  /** `due` if the task must be drained: clients may still be connected, and should finish before the container gets its stop signal */
   readonly drain: 'none' | 'due'
   /** the state of the worker's contact with a leader, for a task that must stop without it; undefined for all other tasks */
   readonly contact?: Contact['kind'] | undefined

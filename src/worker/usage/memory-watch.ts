@@ -138,10 +138,7 @@ export class MemoryWatch {
     return text
   }
 
-  /**
-   * Reads a file in /proc. The result is empty if the file is missing, as pressure/memory is on a kernel without pressure stall
-   * information.
-   */
+  /** Reads a file in /proc; empty if it is missing, as pressure/memory is on a kernel without pressure stall information. */
   #procText(name: string): string {
     try {
       return readFileSync(join(this.#options.proc ?? '/proc', name), 'latin1')

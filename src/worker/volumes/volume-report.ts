@@ -15,10 +15,7 @@ import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
 const BUSY_MS = 300_000
 /** The time limit for finding recently changed files. It is short, because the leader waits only 15 s for the whole list of volumes. */
 const MEASURE_WITHIN_MS = 5_000
-/**
- * The wall clock is trusted when it has run this long without a jump. A machine that boots with a date in the past has usually corrected it
- * by then.
- */
+/** The wall clock is trusted after this time without a jump. A machine that boots with a past date has usually corrected it by then. */
 const CLOCK_TRUSTED_AFTER_MS = 300_000
 
 export interface ReportOptions {

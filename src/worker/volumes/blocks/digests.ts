@@ -5,10 +5,7 @@ import { createCipheriv, type KeyObject } from 'node:crypto'
 import { type FileHandle, statfs } from 'node:fs/promises'
 import { FILE_ARGUMENT, startProgram } from '../program.ts'
 
-/**
- * The size of a block. With smaller blocks, less data would be sent. But containers would be paused for longer, because each digest has a
- * fixed cost.
- */
+/** The size of a block. Smaller blocks would save traffic, but pause containers for longer, because each digest has a fixed cost. */
 export const BLOCK_BYTES = 64 * 1024
 export const KEY_BYTES = 16
 /** The size of a digest: the block's index in four bytes, followed by the block's AES-GCM tag. */
