@@ -5,20 +5,15 @@
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { type EngineContainers } from '../driver/engine-containers.ts'
 import { type EngineContainer, type EngineNames, parseLink } from '../driver/engine-names.ts'
 import { RESOLVER_ADDRESS } from '../kernel/container-resolver.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import type { Link, NameScope, OwnAnswer } from './answer.ts'
 
-/** What the name server knows of the engine's containers; see EngineContainers. */
-export interface EngineView {
-  readonly names: EngineNames
-  settling(concern?: {
-    readonly containerId: string
-    readonly networkIds: readonly string[]
-  }): Promise<unknown> | undefined
-}
+/** What the name server knows of the engine's containers. */
+export type EngineView = Pick<EngineContainers, 'names' | 'settling'>
 
 /** A container as the name server sees it. Containers with the same networks and name servers share one object. */
 export interface DnsClient extends NameScope {

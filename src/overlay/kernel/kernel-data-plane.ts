@@ -36,8 +36,6 @@ export interface KernelDataPlaneOptions {
   readonly config: DataPlaneConfig
   readonly log: Log
   readonly clock: Clock
-  /** TCP ports of the managers' control plane, which containers may not reach on any node. */
-  readonly controlPorts?: readonly number[]
   /**
    * Published ports that this node serves until `setServedPorts` is called. Default: all ports, except those
    * that are open on some addresses only.
@@ -57,7 +55,8 @@ interface Repair {
   readonly found: () => readonly Drift[]
 }
 
-const DEFAULT_CONTROL_PORTS = [2377]
+/** TCP ports of the managers' control plane, which containers may not reach on any node. */
+const CONTROL_PORTS = [2377]
 /**
  * Shortest time between two audits that compare all entries, if nothing suggests damage. Audits in between check only
  * rules, settings and the link to the host.
@@ -111,8 +110,9 @@ export class KernelDataPlane {
     this.#rules = new RuleKeeper({
       commands: this.#commands,
       config,
-      controlPorts: settings.controlPorts ?? DEFAULT_CONTROL_PORTS,
+      controlPorts: CONTROL_PORTS,
       servedPorts: settings.servedPorts,
+      locals: () => this.#desired.locals.values(),
       clock,
       log,
     })
@@ -120,7 +120,7 @@ export class KernelDataPlane {
       desired: this.#desired,
       commands: this.#commands,
       namespace: config.namespace,
-      allow: (local) => this.#rules.attach(this.#state, local, this.#locals),
+      allow: (local) => this.#rules.attach(this.#state, local),
       clock,
       log,
     })
@@ -208,7 +208,7 @@ export class KernelDataPlane {
       const change = await inSlices(this.#desired.applySteps(state, changed), this.#clock)
       const wide = changed === undefined || JSON.stringify(before) !== JSON.stringify(state.self)
       if (wide) await this.#repairAll()
-      else await this.#entries.perform(change, () => this.#rules.change(state, changed, this.#locals))
+      else await this.#entries.perform(change, () => this.#rules.change(state, changed))
       this.#logMtuChange(mtuBefore)
       const count = change.after.size + change.before.size
       this.#log.debug({ entries: count, ms: this.#clock.nowMs() - startedMs }, 'applied a change to the kernel')
@@ -242,7 +242,7 @@ export class KernelDataPlane {
       } catch (error) {
         // Remove the container's rules as well as its entries, or its host-mode ports would lead to a container that does not exist.
         this.#desired.detach(local.endpointId)
-        await this.#rules.detach(this.#state, local.endpointId, this.#locals).catch(() => {})
+        await this.#rules.detach(this.#state, local.endpointId).catch(() => {})
         void this.#afterLoss()
         throw error
       }
@@ -269,9 +269,7 @@ export class KernelDataPlane {
   /** Removes a container's link and its rules. Does nothing if the attachment does not exist. */
   detach(endpointId: string): Promise<void> {
     return this.#mutex.run(async () => {
-      await this.#entries.perform(this.#desired.detach(endpointId), () =>
-        this.#rules.detach(this.#state, endpointId, this.#locals),
-      )
+      await this.#entries.perform(this.#desired.detach(endpointId), () => this.#rules.detach(this.#state, endpointId))
     })
   }
 
@@ -297,7 +295,7 @@ export class KernelDataPlane {
 
   /** Sets the published ports that this node serves, and on which of its addresses. */
   setServedPorts(served: ServedPorts): Promise<void> {
-    return this.#mutex.run(() => this.#rules.setServedPorts(this.#state, served, this.#locals))
+    return this.#mutex.run(() => this.#rules.setServedPorts(this.#state, served))
   }
 
   /**
@@ -306,7 +304,7 @@ export class KernelDataPlane {
    */
   async traffic(taskId: string): Promise<Traffic> {
     this.#auditsSinceChange = 0
-    const counted = await this.#mutex.run(() => this.#rules.count(this.#state, taskId, this.#locals))
+    const counted = await this.#mutex.run(() => this.#rules.count(this.#state, taskId))
     // Read the traffic outside `#mutex`, so that changes do not have to wait while many tasks stop.
     return this.#rules.traffic(counted)
   }
@@ -329,7 +327,7 @@ export class KernelDataPlane {
    */
   async audit(): Promise<readonly Drift[]> {
     this.#auditsSinceChange++
-    await this.#mutex.run(() => this.#rules.forgetDrained(this.#state, this.#locals))
+    await this.#mutex.run(() => this.#rules.forgetDrained(this.#state))
     const repair = this.#repairParts(false)
     // each part takes the mutex separately, so that changes and starting containers can run between the parts
     for (const part of repair.parts) await this.#mutex.run(async () => (this.#closed ? undefined : part()))
@@ -365,8 +363,6 @@ export class KernelDataPlane {
   #readHostFingerprint(): string | undefined {
     return this.#ownNamespace ? hostFingerprint(this.#settings.hostNames) : undefined
   }
-
-  readonly #locals = (): Iterable<LocalAttachment> => this.#desired.locals.values()
 
   #afterLoss(): Promise<void> {
     this.#auditsSinceChange = 0
@@ -427,7 +423,7 @@ export class KernelDataPlane {
       notes.push(...(await this.#settings.dataPlane()), ...damage)
       if (load) await this.#hostLink.renew()
       // the rules are loaded before the links exist, so that no packet passes unfiltered
-      if (load || damage.length > 0) await this.#rules.load(this.#state, this.#locals())
+      if (load || damage.length > 0) await this.#rules.load(this.#state)
       const link = await this.#hostLink.ensure(this.#settings.hostIpv6)
       if (link.length > 0) await this.#settings.look(this.#survey)
       notes.push(...link)
@@ -446,7 +442,7 @@ export class KernelDataPlane {
         this.#engineRules.look(this.#survey),
       ])
       notes.push(...(await this.#settings.host()), ...opened)
-      await this.#rules.followHostLinks(this.#state, this.#locals, this.#hostLink.engineBridges, this.#survey)
+      await this.#rules.followHostLinks(this.#state, this.#hostLink.engineBridges, this.#survey)
       notes.push(...(await this.#settings.forwarding()))
       // The namespace was created or named again. Restart the watcher, since its monitors may still run in the old namespace.
       if (renamed && this.#watching) await this.#watcher.start()

@@ -43,6 +43,7 @@ export interface RuleKeeperOptions {
   /** TCP ports that containers may not reach on any node. */
   readonly controlPorts: readonly number[]
   readonly servedPorts: ServedPorts | undefined
+  readonly locals: () => Iterable<LocalAttachment>
   readonly clock: Clock
   readonly log: Log
 }
@@ -54,6 +55,7 @@ export class RuleKeeper {
   readonly #log: Log
   readonly #rules: RuleSet
   readonly #flows: FlowKeeper
+  readonly #locals: () => Iterable<LocalAttachment>
   /** Ids of the tasks whose packets are counted. The value says whether `count` was called since the last `forgetDrained`. */
   readonly #counted = new Map<string, boolean>()
   /**
@@ -69,7 +71,8 @@ export class RuleKeeper {
   /** Listing of the host's table from the last check; `undefined`: this process has changed the table since then. */
   #hostSeen: string | undefined
 
-  constructor({ commands, config, controlPorts, servedPorts, clock, log }: RuleKeeperOptions) {
+  constructor({ commands, config, controlPorts, servedPorts, locals, clock, log }: RuleKeeperOptions) {
+    this.#locals = locals
     this.#commands = commands
     this.#config = config
     this.#clock = clock
@@ -84,8 +87,8 @@ export class RuleKeeper {
   }
 
   /** Replaces all tables, in one transaction for each namespace. So no packet passes unfiltered, and connections continue. */
-  async load(state: DesiredState, locals: Iterable<LocalAttachment>): Promise<void> {
-    const full = await inSlices(this.#rules.fullSteps(state, locals), this.#clock)
+  async load(state: DesiredState): Promise<void> {
+    const full = await inSlices(this.#rules.fullSteps(state, this.#locals()), this.#clock)
     await this.#run(full)
     await this.#flows.forget(full.flows)
   }
@@ -119,42 +122,41 @@ export class RuleKeeper {
     return missing
   }
 
-  change(state: DesiredState, keys: readonly DataPlaneKey[], locals: () => Iterable<LocalAttachment>): Promise<void> {
-    return this.#runOrLoad(this.#rules.change(state, keys), state, locals)
+  change(state: DesiredState, keys: readonly DataPlaneKey[]): Promise<void> {
+    return this.#runOrLoad(this.#rules.change(state, keys), state)
   }
 
-  attach(state: DesiredState, local: LocalAttachment, locals: () => Iterable<LocalAttachment>): Promise<void> {
-    return this.#runOrLoad(this.#rules.attach(state, local), state, locals)
+  attach(state: DesiredState, local: LocalAttachment): Promise<void> {
+    return this.#runOrLoad(this.#rules.attach(state, local), state)
   }
 
-  detach(state: DesiredState, endpointId: string, locals: () => Iterable<LocalAttachment>): Promise<void> {
-    return this.#runOrLoad(this.#rules.detach(state, endpointId), state, locals)
+  detach(state: DesiredState, endpointId: string): Promise<void> {
+    return this.#runOrLoad(this.#rules.detach(state, endpointId), state)
   }
 
-  setServedPorts(state: DesiredState, served: ServedPorts, locals: () => Iterable<LocalAttachment>): Promise<void> {
-    return this.#runOrLoad(this.#rules.setServedPorts(state, served), state, locals)
+  setServedPorts(state: DesiredState, served: ServedPorts): Promise<void> {
+    return this.#runOrLoad(this.#rules.setServedPorts(state, served), state)
   }
 
   /** Adapts the rules to the host's other links. */
   async followHostLinks(
     state: DesiredState,
-    locals: () => Iterable<LocalAttachment>,
     engineBridges: readonly string[],
     { gatewayBridgeAddress, hasTailscale, hasIpv6 }: HostSurvey,
   ): Promise<void> {
     const links = { engineBridges, gatewayBridgeAddress, hasTailscale, lacksIpv6: !hasIpv6 }
     if (isDeepStrictEqual(links, this.#hostLinks)) return
-    await this.#runOrLoad(this.#rules.setHostLinks(state, links), state, locals)
+    await this.#runOrLoad(this.#rules.setHostLinks(state, links), state)
     this.#hostLinks = links
   }
 
   /** Starts counting the task's packets, unless they are already counted. */
-  async count(state: DesiredState, taskId: string, locals: () => Iterable<LocalAttachment>): Promise<CountedTask> {
-    if (!this.#counted.has(taskId)) await this.#runOrLoad(this.#rules.drain(state, taskId), state, locals)
+  async count(state: DesiredState, taskId: string): Promise<CountedTask> {
+    if (!this.#counted.has(taskId)) await this.#runOrLoad(this.#rules.drain(state, taskId), state)
     this.#counted.set(taskId, true)
     const addresses = this.#rules.addressesOf(state, taskId)
     const all = new Set([...addresses.routed, ...addresses.bridged])
-    const own = [...locals()].find((local) => local.addresses.some((address) => all.has(address)))
+    const own = [...this.#locals()].find((local) => local.addresses.some((address) => all.has(address)))
     return { ...addresses, sandbox: own?.sandbox ?? '' }
   }
 
@@ -195,17 +197,17 @@ export class RuleKeeper {
   }
 
   /** Stops counting the packets of tasks for which `count` was not called since the last `forgetDrained`. */
-  async forgetDrained(state: DesiredState, locals: () => Iterable<LocalAttachment>): Promise<void> {
+  async forgetDrained(state: DesiredState): Promise<void> {
     for (const [taskId, asked] of this.#counted) {
       this.#counted.set(taskId, false)
       if (asked) continue
       this.#counted.delete(taskId)
-      await this.#runOrLoad(this.#rules.undrain(state, taskId), state, locals)
+      await this.#runOrLoad(this.#rules.undrain(state, taskId), state)
     }
   }
 
   /** Applies a change. If the kernel refuses the change, another program has changed the tables, so all tables are loaded again. */
-  async #runOrLoad(change: RuleChange, state: DesiredState, locals: () => Iterable<LocalAttachment>): Promise<void> {
+  async #runOrLoad(change: RuleChange, state: DesiredState): Promise<void> {
     try {
       await this.#run(change)
     } catch (error) {
@@ -213,7 +215,7 @@ export class RuleKeeper {
         { reason: errorMessage(error) },
         'the kernel refused a change of the rules: loading all rules again',
       )
-      await this.load(state, locals())
+      await this.load(state)
     }
     void this.#flows.forget(change.flows)
   }

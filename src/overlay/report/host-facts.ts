@@ -55,7 +55,7 @@ export function hostIpv6(): Ipv6Support | undefined {
   }
 }
 
-/** Destinations of this machine's routes in all tables, in CIDR notation, without default routes and without the data plane's own routes. */
+/** Destinations of this machine's routes in all tables, in CIDR notation, except default routes and the data plane's own routes. */
 export async function hostRoutes(command?: Command): Promise<readonly string[]> {
   const texts = await Promise.all(
     ['-4', '-6'].map((family) => outputOf(['ip', family, '-json', 'route', 'show', 'table', 'all'], command)),

@@ -1,5 +1,5 @@
-// Copies the log of each task to the node's log store when its container has ended. It reads through the engine's API, which works with every
-// log driver that `docker logs` works with, and costs nothing while tasks run.
+// Copies the log of each task to the node's log store when its container has ended. It reads through the engine's API, which works with
+// every log driver that `docker logs` works with, and costs nothing while tasks run.
 
 import { setMaxListeners } from 'node:events'
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
