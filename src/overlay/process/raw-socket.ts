@@ -55,7 +55,7 @@ export function receivedHandle(value: unknown): RawHandle | undefined {
  * Node.js accepts connections here that are meant for the parent.
  * @throws system errors (EADDRINUSE …)
  */
-export async function openSocket(spec: SocketSpec): Promise<RawHandle> {
+async function openSocket(spec: SocketSpec): Promise<RawHandle> {
   if (spec.kind === 'udp') {
     const socket = createSocket({ type: spec.host.includes(':') ? 'udp6' : 'udp4', reuseAddr: true })
     await new Promise<void>((resolve, reject) => {

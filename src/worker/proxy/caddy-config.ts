@@ -42,7 +42,7 @@ const FAILURE_PAGES: readonly CaddyRoute[] = [
  * DEBUG if an error page has handled the failure. Two noisy loggers are excluded: the reverse proxy logs each lookup of a service without
  * tasks, and the TLS handshake logs each unknown host name.
  */
-export const LOGS = {
+const LOGS = {
   default: {
     level: 'WARN',
     exclude: ['http.handlers.reverse_proxy', 'http.log.error', 'tls.handshake', ACCESS_LOGGER],

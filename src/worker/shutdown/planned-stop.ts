@@ -137,7 +137,7 @@ class Departure {
   }
 }
 
-export function watched(task: Task, container: ObservedContainer | undefined): readonly WatchedContainer[] {
+function watched(task: Task, container: ObservedContainer | undefined): readonly WatchedContainer[] {
   if (container?.state !== 'running') return []
   return [{ taskId: task.id, containerId: container.containerId, pid: container.pid, writes: writesToMount(task) }]
 }
