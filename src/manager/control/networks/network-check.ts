@@ -10,7 +10,8 @@ import type {
   ProbeRequest,
   ProbeResult,
 } from '../../../api/network-check.ts'
-import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../api/object-checks.ts'
+import { MTU_OPTION } from '../../../api/object-checks.ts'
+import { isEncrypted } from '../../../api/object-facts.ts'
 import type { Network, Node, Task } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { find, nameOf } from '../../store/lookup.ts'
@@ -84,7 +85,7 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
 function addressCauses(view: StoreView, checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
   // WireGuard follows a changed address by itself, so only plain networks show that the announced one works.
-  const plain = results.filter(({ kind, networkId }) => kind === 'network' && isPlain(view.get('network', networkId)))
+  const plain = results.filter((result) => isUnencryptedProbe(view, result))
   const reached = new Set(plain.filter(({ answered }) => answered > 0).map(({ to }) => to))
   return new Map(
     checked.flatMap(({ node, answer }): readonly (readonly [string, string])[] => {
@@ -219,10 +220,8 @@ function unreachableHint(
     return `${passes} passes between the same two containers, ${closed} does not: the container at ${address} has it switched off, or a rule of its own drops it`
   }
   const host = results.find((one) => one.kind === 'host' && one.to === id)
-  const between = results.find(
-    (one) => one.kind === 'network' && one.to === id && isPlain(view.get('network', one.networkId)),
-  )
-  if (!isPlain(network)) {
+  const between = results.find((one) => one.to === id && isUnencryptedProbe(view, one))
+  if (isEncrypted(network)) {
     return `is UDP 51833 and 51834 (WireGuard) let through between the nodes? ${view.get('node', id)?.dataPath?.encryptionProblem ?? ''}`.trim()
   }
   if (between && between.answered > 0)
@@ -232,6 +231,7 @@ function unreachableHint(
   return `${to} does not answer at ${host?.address ?? 'its address'} at all; is its data path address right, and UDP ${port} let through?`
 }
 
-function isPlain(network: Network | undefined): boolean {
-  return network !== undefined && network.spec.DriverConfiguration?.Options?.[ENCRYPTED_OPTION] === undefined
+function isUnencryptedProbe(view: StoreView, { kind, networkId }: ProbeResult): boolean {
+  const network = view.get('network', networkId)
+  return kind === 'network' && network !== undefined && !isEncrypted(network)
 }
