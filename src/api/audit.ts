@@ -88,7 +88,7 @@ export function isRead({ Request }: Pick<AuditRecord, 'Request'>): boolean {
 
 /** Whether the updates in this record are rollbacks, requested either by a release or for a single service. */
 export function isRollback({ Request, Release }: Pick<AuditRecord, 'Request' | 'Release'>): boolean {
-  return Release ? Release.Cause !== 'deploy' : Request.includes('rollback=previous')
+  return Release ? Release.Cause === 'rollback' || Release.Cause === 'take-back' : Request.includes('rollback=previous')
 }
 
 /** `Image` for `TaskTemplate.ContainerSpec.Image` */

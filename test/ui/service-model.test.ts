@@ -5,6 +5,7 @@ import type { AuditRecord } from '../../src/api/audit.ts'
 import type { TaskJson } from '../../src/api/docker-json.ts'
 import type { OverviewTask } from '../../src/api/observe/overview.ts'
 import { type UsageRowJson, type UsageSeries, usageValues } from '../../src/api/observe/usage.ts'
+import type { ReleaseCause } from '../../src/api/releases/records.ts'
 import type { UpdateStatus } from '../../src/api/spec.ts'
 import { changeText } from '../../src/ui/model/change-text.ts'
 import { axisOf, type Chart, captionOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
@@ -117,6 +118,12 @@ t.test('a record names the fields of this service only', async (t) => {
   }
   t.same(changeText(record, 'web'), { action: 'roll back', fields: ['Image=web:1', 'Resources'] })
   t.same(changeText({ ...record, Program: 'sh' }, 'web'), { action: 'exec sh in web', fields: [] })
+  const inRelease = (Cause: ReleaseCause): string =>
+    changeText({ ...record, Release: { Number: 2, Cause } }, 'web').action
+  t.equal(inRelease('rollback'), 'roll back in release 2')
+  t.equal(inRelease('take-back'), 'roll back in release 2')
+  t.equal(inRelease('deploy'), 'update in release 2')
+  t.equal(inRelease('restore'), 'update in release 2', 'a restore is no rollback')
 })
 
 t.test('texts get local times, and short ids of tasks only', async (t) => {
