@@ -2,7 +2,7 @@
 
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release, Service } from '../../../api/objects.ts'
-import type { ReleasedService } from '../../../api/releases/json.ts'
+import type { DeployRequest, ReleasedService } from '../../../api/releases/json.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -13,19 +13,37 @@ import { type Asker, authorizeRemoval, authorizeWanted } from '../../rbac/author
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { releasedServices, revisionsIn } from '../../releases/history.ts'
+import { plannedSteps } from '../../releases/release-steps.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
 import { outOfSequence } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { checkPreStart } from './pre-start-checks.ts'
-import { planStackDeployment } from './stack-plan.ts'
+import { planStackDeployment, withoutPruned } from './stack-plan.ts'
 
 /**
- * Validates the services of a release, and returns their specs in the form in which services store them.
+ * Validates a deployment: each service, each step, and the ports and routes of all steps together.
  * @param view the requesting user's scoped view
+ * @returns the specs in the form in which services store them
  * @throws {CodedError} with the name of the first service that is refused
  */
-export function acceptedSpecs(
+export function checkDeployment(
+  view: StoreView,
+  asker: Asker,
+  stack: string,
+  request: DeployRequest,
+): readonly ServiceSpec[] {
+  const { Services, Prune = false } = request
+  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, Services)
+  if (specs.length === 0) throw invalidArgument('a release needs a service')
+  checkSteps(view, asker, stack, plannedSteps(view, stack, specs, Prune).steps, specs)
+  const wanted = specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false }))
+  // The plan is not needed, only its checks of ports and routes.
+  planStackDeployment(view, stack, { Networks: [], Secrets: [], Configs: [], Services: wanted, Prune })
+  return specs
+}
+
+function acceptedSpecs(
   view: StoreView,
   { rights }: Asker,
   stack: string,
@@ -105,17 +123,6 @@ export function checkSteps(
     })
     if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current)
   }
-}
-
-/** Checks the ports and routes of all steps together, as the plan does. @throws {CodedError} */
-export function checkTogether(view: StoreView, stack: string, specs: readonly ServiceSpec[], Prune: boolean): void {
-  planStackDeployment(view, stack, {
-    Networks: [],
-    Secrets: [],
-    Configs: [],
-    Services: specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false })),
-    Prune,
-  })
 }
 
 /** Runs `check` and prefixes its error with the service's name, in the wording of the docker CLI. */

@@ -17,15 +17,13 @@ import { CodedError } from '../../../lib/errors.ts'
 import { withReferences } from '../../../planner/plan-stack.ts'
 import { authorizeChange } from '../../rbac/authorize-change.ts'
 import { visibleView, wholeView } from '../../rbac/scoped-view.ts'
-import { plannedSteps } from '../../releases/release-steps.ts'
 import { type StackObject, withNewObjects } from '../../store/assumed-view.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
 import { createNetwork, removeNetwork } from '../networks/networks.ts'
 import { createConfig, createSecret, removeUnused, updateLabels } from '../secrets-configs.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { acceptedSpecs, checkSteps, checkTogether } from './release-checks.ts'
-import { withoutPruned } from './stack-plan.ts'
+import { checkDeployment } from './release-checks.ts'
 import { cleanUpNow, deployRelease, type StoredRelease } from './store-release.ts'
 
 export interface Deployment extends StoredRelease {
@@ -124,11 +122,7 @@ async function tryOut(
     return Promise.resolve(view.index)
   }
   await performAll({ ...context, view, proposer: { propose } }, writes)
-  const { Services, Prune = false } = withIds(view, request)
-  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, Services)
-  if (specs.length === 0) throw invalidArgument('a release needs a service')
-  checkSteps(view, asker, stack, plannedSteps(view, stack, specs, Prune).steps, specs)
-  checkTogether(view, stack, specs, Prune)
+  const specs = checkDeployment(view, asker, stack, withIds(view, request))
   const release = view.releasesOf(stack).at(-1)
   const isBusy = release && deployOutcome(view, stack, specs, request).outcome === 'busy'
   return isBusy ? { outcome: 'busy', release, warnings: new Map() } : undefined

@@ -8,7 +8,6 @@ import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
 import type { CleanedObject } from '../../../api/releases/records.ts'
-import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Asker } from '../../rbac/authorize-change.ts'
@@ -19,7 +18,7 @@ import { releasedServices, revisionsIn } from '../../releases/history.ts'
 import { type Content, type Draft, nextTransaction } from '../../releases/new-release.ts'
 import { outsideChanges, recordOf } from '../../releases/outside-changes.ts'
 import { partialRelease } from '../../releases/partial-release.ts'
-import { plannedSteps, restoringSteps } from '../../releases/release-steps.ts'
+import { restoringSteps } from '../../releases/release-steps.ts'
 import { isSteady } from '../../releases/step-watches.ts'
 import { redeployed, rightsFor } from '../../releases/step-writes.ts'
 import { isOfRemovedStack, removalOf } from '../../releases/trim-history.ts'
@@ -28,9 +27,8 @@ import type { StoreView, Transaction } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { acceptedSpecs, checkSteps, checkTogether, requireRestorable } from './release-checks.ts'
+import { checkDeployment, checkSteps, requireRestorable } from './release-checks.ts'
 import { rollbackTarget } from './rollback-target.ts'
-import { withoutPruned } from './stack-plan.ts'
 
 export interface StoredRelease {
   readonly outcome: ReleaseAnswer['Outcome']
@@ -55,11 +53,7 @@ export async function deployRelease(
   const repeated = view.get('release', context.objectId)
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const asker = { caller, rights }
-  const prune = request.Prune ?? false
-  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, request.Services)
-  if (specs.length === 0) throw invalidArgument('a release needs a service')
-  checkSteps(view, asker, stack, plannedSteps(view, stack, specs, prune).steps, specs)
-  checkTogether(view, stack, specs, prune)
+  const specs = checkDeployment(view, asker, stack, request)
 
   const services = releasedServices(view, stack)
   const warnings = new Map<string, readonly string[]>()
@@ -111,13 +105,8 @@ export async function rollBackRelease(
     if (newest.state === 'live' && steps.every(({ action }) => action === 'keep'))
       return { outcome: 'unchanged', release: newest }
     const contents = [...revisionsIn(now, target).values()]
-    checkSteps(
-      now,
-      asker,
-      stack,
-      steps,
-      contents.map(({ spec }) => spec),
-    )
+    const specs = contents.map(({ spec }) => spec)
+    checkSteps(now, asker, stack, steps, specs)
     return {
       cause: 'rollback',
       restores: target.number,
