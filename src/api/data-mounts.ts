@@ -62,10 +62,17 @@ export function dataMounts(slot: SlotSpec): readonly DataMount[] {
   return [...found.values()]
 }
 
-/** The names of the volumes to which the service's first replica writes, without folders of the host. */
-export function writtenVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly string[] {
-  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
-  return dataMounts(slot).flatMap(({ name, writes, isBind }) => (writes && !isBind ? [name] : []))
+/** The volumes to which the service's first replica writes, without folders of the host. */
+export function writtenMounts(
+  { Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec,
+  serviceId = '',
+): readonly DataMount[] {
+  const slot = { spec: TaskTemplate, serviceId, serviceName: Name, serviceLabels: Labels, slot: 1 }
+  return dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)
+}
+
+export function writtenVolumes(spec: ServiceSpec): readonly string[] {
+  return writtenMounts(spec).map(({ name }) => name)
 }
 
 function dataMount(

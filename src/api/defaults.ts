@@ -102,15 +102,13 @@ export function serviceSpecWithDefaults(spec: ServiceSpec): ServiceSpec {
     ...(Name === undefined ? {} : { Name }),
     Labels: Labels ?? {},
     TaskTemplate: {
-      ...(container === undefined
-        ? {}
-        : {
-            ContainerSpec: {
-              ...container,
-              StopGracePeriod: container.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS,
-              DNSConfig: container.DNSConfig ?? {},
-            },
-          }),
+      ...(container && {
+        ContainerSpec: {
+          ...container,
+          StopGracePeriod: container.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS,
+          DNSConfig: container.DNSConfig ?? {},
+        },
+      }),
       Resources: Resources ?? {},
       RestartPolicy: {
         Condition: restart?.Condition ?? 'any',

@@ -22,14 +22,10 @@ export interface StaticAddress {
 /** The virtual addresses that a service's labels request. Invalid labels are ignored. */
 export function staticAddresses(labels: Labels | undefined): readonly StaticAddress[] {
   return Object.entries(labels ?? {}).flatMap(([label, value]): readonly StaticAddress[] => {
-    const network = networkOfLabel(label)
+    const network = STATIC_ADDRESS_LABELS.exec(label)?.[1]
     const addresses = network === undefined ? undefined : parseStaticAddresses(value)
     return network === undefined || !addresses ? [] : [{ label, network, addresses }]
   })
-}
-
-function networkOfLabel(label: string): string | undefined {
-  return STATIC_ADDRESS_LABELS.exec(label)?.[1]
 }
 
 /**

@@ -110,23 +110,23 @@ function stateLine(id: string, task: TaskJson, total: number): ProgressLine {
   return { id, action: state.padEnd(STATE_WIDTH), current: rank(state), total, hideCounts: true }
 }
 
-/**
- * Finds the task to show for each slot or node: the task whose desired state has the lowest rank (RANKS), and among
- * equals the one whose observed state has the lowest rank. `key` returns the slot or node of a task.
- */
-function currentTasks<K>(tasks: readonly TaskJson[], key: (task: TaskJson) => K): Map<K, TaskJson> {
-  const current = new Map<K, TaskJson>()
+/** Picks the first task in `order` for each slot or node. `key` returns the slot or node of a task. */
+function firstTasks<K>(tasks: readonly TaskJson[], key: (task: TaskJson) => K, order: TaskOrder): Map<K, TaskJson> {
+  const first = new Map<K, TaskJson>()
   for (const task of tasks) {
     if (rank(task.DesiredState) === 0 || rank(task.Status.State) === 0) continue
-    const other = current.get(key(task))
-    if (other) {
-      const desired = rank(other.DesiredState) - rank(task.DesiredState)
-      if (desired < 0 || (desired === 0 && rank(other.Status.State) <= rank(task.Status.State))) continue
-    }
-    current.set(key(task), task)
+    const other = first.get(key(task))
+    if (!other || order(task, other) < 0) first.set(key(task), task)
   }
-  return current
+  return first
 }
+
+type TaskOrder = (a: TaskJson, b: TaskJson) => number
+
+const byObservedState: TaskOrder = (a, b) => rank(a.Status.State) - rank(b.Status.State)
+const byDesiredState: TaskOrder = (a, b) => rank(a.DesiredState) - rank(b.DesiredState) || byObservedState(a, b)
+const slotOf = (task: TaskJson): number => task.Slot ?? 0
+const nodeOf = (task: TaskJson): string => task.NodeID ?? ''
 
 /**
  * Returns the condition of each slot or node. A slot is left out if all its tasks are to be removed. `key` returns the slot
@@ -162,8 +162,8 @@ class ReplicatedProgress implements ProgressTracker {
       this.#started = true
     }
     const reachable = tasks.filter(({ NodeID }) => !NodeID || activeNodes.has(NodeID))
-    const bySlot = currentTasks(reachable, (task) => task.Slot ?? 0)
-    const slots = slotsOf(reading, reachable, (task) => task.Slot ?? 0)
+    const bySlot = firstTasks(reachable, slotOf, byDesiredState)
+    const slots = slotsOf(reading, reachable, slotOf)
     const there = slots.filter((slot) => isThere(service.Spec, slot)).length
     if (there !== replicas) this.#done = false
     for (const [slot, task] of bySlot) {
@@ -202,7 +202,7 @@ class GlobalProgress implements ProgressTracker {
     const tasks = reading.tasks.filter(
       ({ NodeID = '' }) => NodeID === '' || (activeNodes.has(NodeID) && !left.has(NodeID)),
     )
-    const byNode = currentTasks(tasks, (task) => task.NodeID ?? '')
+    const byNode = firstTasks(tasks, nodeOf, byDesiredState)
     const lines: ProgressLine[] = []
     if (!this.#started) {
       if (byNode.size === 0) {
@@ -211,7 +211,7 @@ class GlobalProgress implements ProgressTracker {
       lines.push(overall(0, byNode.size, rollback))
       this.#started = true
     }
-    const slots = slotsOf(reading, tasks, (task) => task.NodeID ?? '')
+    const slots = slotsOf(reading, tasks, nodeOf)
     const there = slots.filter((slot) => isThere(reading.service.Spec, slot)).length
     if (there !== slots.length) this.#done = false
     for (const [node, task] of byNode) {
@@ -225,20 +225,6 @@ class GlobalProgress implements ProgressTracker {
     }
     return { lines, slots, converged: there === slots.length }
   }
-}
-
-/**
- * Finds for each slot or node the task whose observed state has the lowest rank (RANKS). `key` returns the slot or node
- * of a task.
- */
-function leastAdvanced<K>(tasks: readonly TaskJson[], key: (task: TaskJson) => K): Map<K, TaskJson> {
-  const found = new Map<K, TaskJson>()
-  for (const task of tasks) {
-    if (rank(task.DesiredState) === 0 || rank(task.Status.State) === 0) continue
-    const other = found.get(key(task))
-    if (!other || rank(other.Status.State) > rank(task.Status.State)) found.set(key(task), task)
-  }
-  return found
 }
 
 const ofIteration = (tasks: readonly TaskJson[], iteration: number) =>
@@ -277,7 +263,7 @@ class ReplicatedJobProgress implements ProgressTracker {
       }
       this.#started = true
     }
-    const bySlot = leastAdvanced(tasks, (task) => task.Slot ?? 0)
+    const bySlot = firstTasks(tasks, slotOf, byObservedState)
     const slots = [...bySlot].sort(([a], [b]) => a - b)
     if (this.#total <= MAX_LINES) {
       for (const [at, [, task]] of slots.entries()) lines.push(jobLine(`${at + 1}/${this.#total}`, task))
@@ -285,7 +271,7 @@ class ReplicatedJobProgress implements ProgressTracker {
     const active = slots.filter(([, task]) => rank(task.Status.State) < COMPLETE).length
     const complete = slots.filter(([, task]) => task.Status.State === 'complete').length
     lines.push(...this.#overall(active, complete))
-    return { lines, slots: slotsOf(reading, tasks, (task) => task.Slot ?? 0), converged: complete === this.#total }
+    return { lines, slots: slotsOf(reading, tasks, slotOf), converged: complete === this.#total }
   }
 
   #overall(active: number, complete: number): ProgressLine[] {
@@ -314,7 +300,7 @@ class GlobalJobProgress implements ProgressTracker {
       if (own.length === 0 && activeNodes.size > 0) {
         return { lines: [{ id: 'job progress', action: 'waiting for tasks' }], slots: [], converged: false }
       }
-      this.#nodes = new Set(own.map((task) => task.NodeID ?? ''))
+      this.#nodes = new Set(own.map(nodeOf))
       lines.push(jobProgress(0, this.#nodes.size))
     }
     const left = leftNodes(own)
@@ -323,11 +309,11 @@ class GlobalJobProgress implements ProgressTracker {
       [...this.#nodes].filter((node) => (activeNodes.has(node) && !left.has(node)) || isComplete(node)),
     )
     const awaited = own.filter(({ NodeID = '' }) => nodes.has(NodeID))
-    const byNode = leastAdvanced(awaited, (task) => task.NodeID ?? '')
+    const byNode = firstTasks(awaited, nodeOf, byObservedState)
     if (nodes.size <= MAX_LINES) for (const [node, task] of byNode) lines.push(jobLine(node, task))
     const complete = [...byNode.values()].filter((task) => task.Status.State === 'complete').length
     lines.push(jobProgress(complete, nodes.size))
-    const slots = slotsOf(reading, awaited, (task) => task.NodeID ?? '')
+    const slots = slotsOf(reading, awaited, nodeOf)
     return { lines, slots, converged: complete === nodes.size }
   }
 }

@@ -2,6 +2,7 @@
 
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { durationMs } from '../../lib/go-text/units.ts'
 import { LIMITS } from '../limits.ts'
 import { isRecord } from '../spec-equality.ts'
 
@@ -66,6 +67,12 @@ export class HookFields {
     const path = this.text('working_dir')
     if (path?.startsWith('/') === false) throw this.invalid('working_dir', 'an absolute path')
     return path
+  }
+
+  timeoutMs(byDefault: string, longest: string): number {
+    const timeoutMs = durationMs(this.text('x-timeout') ?? byDefault) ?? 0
+    if (timeoutMs >= 1000 && timeoutMs <= durationMs(longest)!) return timeoutMs
+    throw this.invalid('x-timeout', `a duration from 1s to ${longest}`)
   }
 
   /** The step's environment variables, each as NAME=VALUE. */

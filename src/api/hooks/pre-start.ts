@@ -2,7 +2,6 @@
 // with the keys of a Compose file.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { durationMs } from '../../lib/go-text/units.ts'
 import { LIMITS } from '../limits.ts'
 import type { Labels } from '../spec.ts'
 import { isImageReference } from '../validation/image-reference.ts'
@@ -49,9 +48,7 @@ export function parsePreStart(text: string): readonly PreStartStep[] {
     const fields = new HookFields(object, index + 1, KEYS)
     const image = fields.text('image')
     if (image !== undefined && !isImageReference(image)) throw fields.invalid('image', 'the name of an image')
-    const timeoutMs = durationMs(fields.text('x-timeout') ?? DEFAULT_STEP_TIMEOUT) ?? 0
-    if (timeoutMs < 1000 || timeoutMs > durationMs(LONGEST_STEP_TIMEOUT)!)
-      throw fields.invalid('x-timeout', `a duration from 1s to ${LONGEST_STEP_TIMEOUT}`)
+    const timeoutMs = fields.timeoutMs(DEFAULT_STEP_TIMEOUT, LONGEST_STEP_TIMEOUT)
     return {
       number: index + 1,
       command: fields.command(),

@@ -2,7 +2,6 @@
 // Their labels hold a JSON list with the keys of a Compose file, or one command for a shell.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { durationMs } from '../../lib/go-text/units.ts'
 import { LIMITS } from '../limits.ts'
 import type { Labels } from '../spec.ts'
 import { HookFields, hookObjects } from './hook-fields.ts'
@@ -37,9 +36,7 @@ export function parseCommandHooks(phase: CommandPhase, text: string): readonly C
     const fields = new HookFields(object, index + 1, KEYS)
     const command = fields.command()
     if (!command) throw fields.invalid('command', 'given')
-    const timeoutMs = durationMs(fields.text('x-timeout') ?? defaultTimeout) ?? 0
-    if (timeoutMs < 1000 || timeoutMs > durationMs(longestTimeout)!)
-      throw fields.invalid('x-timeout', `a duration from 1s to ${longestTimeout}`)
+    const timeoutMs = fields.timeoutMs(defaultTimeout, longestTimeout)
     return {
       number: index + 1,
       command,

@@ -39,16 +39,10 @@ export function meantSetting(scope: Scope, label: string): Meant | undefined {
     (a, b) => Number(a.scopes.includes(scope)) - Number(b.scopes.includes(scope)),
   )
   const spellings = rows.flatMap((setting) => spellingsOf(setting).map((words) => ({ setting, words })))
-  const setting = nearest(
-    name,
-    spellings.filter((one) => !one.setting.pattern),
-  )
-  return setting
-    ? { label: setting.label, setting }
-    : meantMember(
-        name,
-        spellings.filter((one) => one.setting.pattern),
-      )
+  const singles = spellings.filter((one) => !one.setting.pattern)
+  const families = spellings.filter((one) => one.setting.pattern)
+  const setting = nearest(name, singles)
+  return setting ? { label: setting.label, setting } : meantMember(name, families)
 }
 
 /**

@@ -47,26 +47,24 @@ export const configSpecDecoder: Decoder<ConfigSpec> = object<ConfigSpec>({
   Templating: driver,
 })
 
-const role: Decoder<'worker' | 'manager'> = (value, path) => {
-  const given = text(value, path) ?? ''
-  const found = (['worker', 'manager'] as const).find((each) => each === given.toLowerCase())
-  if (found === undefined) throw refusal(`invalid Role: ${JSON.stringify(given)}`)
-  return found
+/** Accepts one of the words, in any case. An absent value is refused. `what` names the field in Swarm's error text. */
+function requiredWord<const Word extends string>(what: string, words: readonly Word[]): Decoder<Word> {
+  return (value, path) => {
+    const given = text(value, path) ?? ''
+    const found = words.find((each) => each === given.toLowerCase())
+    if (found === undefined) throw refusal(`invalid ${what}: ${JSON.stringify(given)}`)
+    return found
+  }
 }
 
 export type Availability = 'active' | 'pause' | 'drain'
 
-const availability: Decoder<Availability> = (value, path) => {
-  const given = text(value, path) ?? ''
-  const found = (['active', 'pause', 'drain'] as const).find((each) => each === given.toLowerCase())
-  if (found === undefined) throw refusal(`invalid Availability: ${JSON.stringify(given)}`)
-  return found
-}
+const availability: Decoder<Availability> = requiredWord('Availability', ['active', 'pause', 'drain'])
 
 export const nodeSpecDecoder: Decoder<NodeSpec> = object<NodeSpec>({
   Name: text,
   Labels: always(labels, {}),
-  Role: role,
+  Role: requiredWord('Role', ['worker', 'manager']),
   Availability: availability,
 })
 
@@ -90,16 +88,7 @@ export const swarmSpecDecoder: Decoder<SwarmSpec> = object<SwarmSpec>({
   CAConfig: object<NonNullable<SwarmSpec['CAConfig']>>({
     NodeCertExpiry: integer,
     ExternalCAs: list(
-      object({
-        Protocol: (value: unknown, path: string) => {
-          const given = text(value, path) ?? ''
-          if (given.toLowerCase() !== 'cfssl') throw refusal(`invalid protocol: ${JSON.stringify(given)}`)
-          return 'cfssl' as const
-        },
-        URL: text,
-        Options: labels,
-        CACert: text,
-      }),
+      object({ Protocol: requiredWord('protocol', ['cfssl']), URL: text, Options: labels, CACert: text }),
     ),
     SigningCACert: text,
     SigningCAKey: text,
@@ -212,17 +201,12 @@ export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
     ...(body.Internal ? { Internal: true } : {}),
     ...(body.Attachable ? { Attachable: true } : {}),
     ...(body.Ingress ? { Ingress: true } : {}),
-    ...(body.IPAM === undefined
-      ? {}
-      : {
-          IPAMOptions: {
-            Driver: {
-              Name: body.IPAM.Driver ?? 'default',
-              ...(body.IPAM.Options === undefined ? {} : { Options: body.IPAM.Options }),
-            },
-            ...(body.IPAM.Config === undefined ? {} : { Configs: body.IPAM.Config }),
-          },
-        }),
+    ...(body.IPAM && {
+      IPAMOptions: {
+        Driver: { Name: body.IPAM.Driver ?? 'default', ...(body.IPAM.Options && { Options: body.IPAM.Options }) },
+        ...(body.IPAM.Config && { Configs: body.IPAM.Config }),
+      },
+    }),
     ...(body.ConfigFrom?.Network ? { ConfigFrom: { Network: body.ConfigFrom.Network } } : {}),
     Scope: 'swarm',
   }

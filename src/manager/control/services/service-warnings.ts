@@ -1,7 +1,7 @@
 // Warnings about valid service specs that may not do what the user expects.
 
 import { powerfulLabel } from '../../../api/container-labels.ts'
-import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
+import { type DataMount, writtenMounts } from '../../../api/data-mounts.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
@@ -85,9 +85,8 @@ function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): rea
 }
 
 /** The volumes that the service writes to and that have no label for the allowed number of writers. */
-function unguardedVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly DataMount[] {
-  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
-  const written = dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)
+function unguardedVolumes(spec: ServiceSpec): readonly DataMount[] {
+  const written = writtenMounts(spec)
   if (written.some(({ labels }) => copySettings(labels).hasOneWriter)) return []
   return written.filter(({ labels }) => labels[WRITERS_LABEL] === undefined)
 }

@@ -1,6 +1,6 @@
 // Refuses a release whose `pre_start` steps could not run, or could not use the service's data.
 
-import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
+import { type DataMount, dataMounts, writtenMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../../api/hooks/step-container.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -20,14 +20,13 @@ const IN_EACH_TASK = 'With per_replica: true, the step runs in each new task ins
  * @throws {CodedError} INVALID_ARGUMENT
  */
 export function checkPreStart(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
-  const { Name: serviceName = '', Labels: serviceLabels = {}, TaskTemplate: task = {} } = spec
+  const { Labels: serviceLabels = {}, TaskTemplate: task = {} } = spec
   for (const step of releaseSteps(serviceLabels))
     triedContainerSpec({ ...spec, TaskTemplate: { ContainerSpec: stepContainer(task.ContainerSpec ?? {}, step) } }, {})
   const named = task.ContainerSpec?.Mounts?.find(({ Source = '' }) => /\{\{.*\.Service\.ID\b/.test(Source))
   if (named && !current)
     throw invalidArgument(`pre_start cannot find ${named.Source}: the service has no id yet. ${IN_EACH_TASK}`)
-  const slot = { spec: task, serviceId: current?.id ?? '', serviceName, serviceLabels, slot: 1 }
-  for (const mount of dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)) {
+  for (const mount of writtenMounts(spec, current?.id)) {
     if (isGlobal(spec))
       throw invalidArgument(
         `pre_start runs once, but a global service has a volume ${mount.source} on every node. ${IN_EACH_TASK}`,
