@@ -7,9 +7,11 @@ import { compareTaskStates } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import type { WhyEventJson } from '../../api/why.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { storedObject } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { hasEnded, isOlder } from '../tasks/slots.ts'
+import { hasEnded, isLive, isOlder } from '../tasks/slots.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import { errorOf } from './why-failure.ts'
 
 export interface WhyOptions {
@@ -19,13 +21,9 @@ export interface WhyOptions {
   readonly limit: number
 }
 
-export function hostname(view: StoreView, nodeId: string): string {
-  return view.get('node', nodeId)?.description.Hostname || nodeId
-}
-
 /** `web.2`, or `web.host` for a global service. */
 export function slotName(view: StoreView, task: Task): string {
-  return `${task.serviceName}.${task.slot > 0 ? task.slot : hostname(view, task.nodeId)}`
+  return `${task.serviceName}.${task.slot > 0 ? task.slot : nodeName(view, task.nodeId)}`
 }
 
 /** The newest events, at most `limit` of them, sorted from oldest to newest. */
@@ -63,7 +61,7 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
   const events = [event(task.meta.createdAt, makerOf(task), whyMade(view, task))]
   if (task.placement) events.push(event(task.placement.at, 'scheduler', placementText(view, task)))
   const { state, timestamp } = task.status
-  const toldToStop = compareTaskStates(task.desiredState, 'complete') > 0
+  const toldToStop = !isLive(task)
   // An ended task gets no event `told to stop`: the time of that request is not stored. Also, a task that ended by
   // itself has the same desired state as a stopped one.
   if (toldToStop && !hasEnded(task)) {
@@ -79,7 +77,7 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
 
 function reporterOf(view: StoreView, { status, nodeId }: Task): string {
   if (status.state === 'orphaned' || isMisplaced(status)) return 'manager'
-  return `node ${hostname(view, nodeId)}`
+  return `node ${nodeName(view, nodeId)}`
 }
 
 function stateText(task: Task): string {
@@ -108,7 +106,7 @@ export function whyMade(view: StoreView, task: Task): string {
     case 'replica':
       return `created because slot ${task.slot} was empty`
     case 'node':
-      return `created because node ${hostname(view, task.nodeId)} had no task of the service`
+      return `created because node ${nodeName(view, task.nodeId)} had no task of the service`
     case 'job': {
       const { jobIteration = 0, serviceId } = task
       const run = view.get('service', serviceId)?.runs?.history.find(({ iteration }) => iteration === jobIteration)
@@ -155,10 +153,10 @@ export function placementText(view: StoreView, task: Task): string {
   if (!placement) return ''
   const { nodes, fit, refused, there } = placement
   const others = nodes - fit
-  const considered = `${nodes} ${nodes === 1 ? 'node' : 'nodes'} considered`
+  const considered = `${countText(nodes, 'node')} considered`
   const left = others === 0 ? 'all would do' : `${others} refused (${refused ?? ''})`
-  const chosen = `it had ${there === 0 ? 'no task' : there === 1 ? '1 task' : `${there} tasks`} of the service`
-  return `placed on ${hostname(view, task.nodeId)}: ${considered}, ${left}; ${fit > 1 ? chosen : 'no other would do'}`
+  const chosen = `it had ${there === 0 ? 'no task' : countText(there, 'task')} of the service`
+  return `placed on ${nodeName(view, task.nodeId)}: ${considered}, ${left}; ${fit > 1 ? chosen : 'no other would do'}`
 }
 
 /** The task that replaced this one. */
@@ -179,8 +177,8 @@ export function whyStopped(view: StoreView, task: Task): string {
   if (task.desiredState === 'remove') return whyRemoved(service, task)
   const node = view.get('node', task.nodeId)
   if (task.nodeId !== '' && !node) return `node ${task.nodeId} was removed`
-  if (node?.status.state === 'down') return `node ${hostname(view, task.nodeId)} is down`
-  if (node?.spec.Availability === 'drain') return `node ${hostname(view, task.nodeId)} is drained`
+  if (node?.status.state === 'down') return `node ${nodeName(view, task.nodeId)} is down`
+  if (node?.spec.Availability === 'drain') return `node ${nodeName(view, task.nodeId)} is drained`
   const run = service.runs?.history.find(({ iteration }) => iteration === (task.jobIteration ?? 0))
   if (run?.outcome === 'timed out' || run?.outcome === 'stopped')
     return `run ${run.number} ${run.outcome}: ${run.reason}`

@@ -1,23 +1,23 @@
 // Explains why tasks wait for a node, by applying the scheduler's filters to the current nodes.
 
 import type { Task } from '../../api/objects.ts'
-import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/why.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import { refusalOf } from '../placement/filters.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { newest } from '../tasks/slots.ts'
+import { isLive, newest } from '../tasks/slots.ts'
 import { filtersWithVolumes } from '../volumes/volume-filter.ts'
 
 const MAX_CANDIDATES = 50
 
 /** Whether the task only lacks a node. */
 export function awaitsNode(task: Task): boolean {
-  return task.status.state === 'pending' && compareTaskStates(task.desiredState, 'complete') <= 0
+  return task.status.state === 'pending' && isLive(task)
 }
 
 /**
@@ -67,7 +67,7 @@ function withVisibleTasks(view: StoreView, candidate: WhyCandidateJson): WhyCand
 export function placementSummary({ Nodes, Fit, Refusals }: WhyPlacementJson): string {
   if (Nodes === 0) return 'the cluster has no nodes for it'
   const reasons = Refusals.map((one) => `${one.Nodes} ${one.Reason}`).join('; ')
-  const considered = `${Nodes} ${Nodes === 1 ? 'node' : 'nodes'} considered`
+  const considered = `${countText(Nodes, 'node')} considered`
   if (Fit === 0) return `no node will do: ${considered}; refused: ${reasons}`
   return `${Fit} of ${considered} would do now: the scheduler is about to choose`
 }

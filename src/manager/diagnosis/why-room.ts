@@ -12,7 +12,7 @@ import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { filtersWithVolumes } from '../volumes/volume-filter.ts'
-import { hostname } from './why-history.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import { awaitsNode } from './why-placement.ts'
 
 const MAX_NODES = 3
@@ -44,7 +44,7 @@ export function roomHolders(view: StoreView, waiting: Task): readonly string[] {
       const room = nodeInfoOf(node, whole).roomFor(task, startsAfterOthers(whole, task))
       const holding = whole.tasksOfNode(node.id).filter((other) => occupiesNode(other) || keepsRoom(whole, other))
       const held = lacksOf(task, room).map((lack) => `${lack.what} held by ${holdersText(view, holding, lack)}`)
-      return held.length > 0 ? [`on node ${hostname(view, node.id)}, ${held.join(', and ')}`] : []
+      return held.length > 0 ? [`on node ${nodeName(view, node.id)}, ${held.join(', and ')}`] : []
     })
 }
 

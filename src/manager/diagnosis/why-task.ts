@@ -4,6 +4,7 @@ import { failureHint } from '../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { startsAtLatestMs } from '../orchestrator/restart-supervisor.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
@@ -14,9 +15,9 @@ import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob, restartSettings } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/problems.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import { errorOf, lastFailure } from './why-failure.ts'
 import {
-  hostname,
   newestEvents,
   placementText,
   slotName,
@@ -39,7 +40,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
     ...taskObstacles(view, task),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     ...[failureHint(task) ?? []].flat(),
-    `${whyMade(view, task)}`,
+    whyMade(view, task),
     ...(task.placement ? [placementText(view, task)] : []),
     ...view.volumesOfSlot(task.serviceName, task.slot).flatMap((volume) => volumeLines(view, volume, options.nowMs)),
     ...(service?.problem ? [`the service has a problem: ${service.problem.message}`] : []),
@@ -69,7 +70,7 @@ function slotTasks(view: StoreView, task: Task): readonly Task[] {
 function nowText(view: StoreView, task: Task): string {
   const { state, timestamp } = task.status
   const error = errorOf(task)
-  const where = task.nodeId ? ` on node ${hostname(view, task.nodeId)}` : ''
+  const where = task.nodeId ? ` on node ${nodeName(view, task.nodeId)}` : ''
   const wanted = isLive(task) ? '' : `, to be ${task.desiredState === 'remove' ? 'removed' : 'stopped'}`
   return `${state}${where} since ${timestamp}${hasEnded(task) ? '' : wanted}${error ? `: ${error}` : ''}`
 }
@@ -82,19 +83,19 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   const { state, message } = task.status
   if (state === 'new') return ['it waits for addresses and ports']
   if (task.nodeId && isDown(node))
-    return [`node ${hostname(view, task.nodeId)} is down, so its last report may be outdated`]
+    return [`node ${nodeName(view, task.nodeId)} is down, so its last report may be outdated`]
   if (state === 'running' && task.status.isNotReady)
     return ['it runs, but gets no traffic until its health check succeeds']
   if (state === 'running' && node?.spec.Availability === 'drain')
     return [
-      `node ${hostname(view, task.nodeId)} is drained; the task runs on until it is its turn and its successor is ready`,
+      `node ${nodeName(view, task.nodeId)} is drained; the task runs on until it is its turn and its successor is ready`,
     ]
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
   if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
     return ['it counts as running when its health check succeeds']
   }
-  return before ? [`node ${hostname(view, task.nodeId)} is at it: ${message || state}`] : []
+  return before ? [`node ${nodeName(view, task.nodeId)} is at it: ${message || state}`] : []
 }
 
 function waitText(view: StoreView, task: Task): string {
@@ -105,7 +106,7 @@ function waitText(view: StoreView, task: Task): string {
   const old = view.get('task', task.origin?.predecessorId ?? '')
   if (old && isRunning(old)) {
     const isPrepared = task.status.state === 'ready'
-    return `task ${old.id} runs on ${isPrepared ? 'until the update or move may stop it' : `while node ${hostname(view, task.nodeId)} prepares this one`}`
+    return `task ${old.id} runs on ${isPrepared ? 'until the update or move may stop it' : `while node ${nodeName(view, task.nodeId)} prepares this one`}`
   }
   const stopping = slotTasks(view, task).find((one) => one.id !== task.id && !isLive(one) && mayRun(one))
   return stopping ? `it starts when task ${stopping.id} has stopped` : 'it starts when the previous task has stopped'
@@ -147,5 +148,5 @@ export function restText(task: Task): string {
     return 'it ended successfully, and the restart condition is on-failure'
   }
   const within = windowMs > 0 ? ` within ${windowMs / 1000} s` : ''
-  return `the restart policy allows ${maxAttempts} ${maxAttempts === 1 ? 'restart' : 'restarts'}${within}, and they are used up`
+  return `the restart policy allows ${countText(maxAttempts, 'restart')}${within}, and they are used up`
 }

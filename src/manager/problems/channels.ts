@@ -7,21 +7,19 @@ import type { StoreView } from '../store/types.ts'
 import { command } from './problem.ts'
 
 export function channelProblems(view: StoreView): readonly ProblemJson[] {
-  return view.list('channel').flatMap(({ id, name, outcome }): readonly ProblemJson[] => {
+  return view.list('channel').flatMap(({ id, name, outcome }) => {
     if (!outcome || outcome.failures < LASTING_FAILURES) return []
-    return [
-      {
-        Key: `channel/${id}`,
-        Kind: 'notification',
-        Severity: 'warning',
-        Object: { Type: 'channel', ID: id, Name: name },
-        Stack: '',
-        Summary: `the channel ${name} cannot deliver`,
-        Cause: outcome.error,
-        Advice: 'Check the receiver, or remove the channel and create it with a new address.',
-        Command: command('notify', 'test', name),
-        Since: formatTime(outcome.atMs),
-      },
-    ]
+    return {
+      Key: `channel/${id}`,
+      Kind: 'notification',
+      Severity: 'warning',
+      Object: { Type: 'channel', ID: id, Name: name },
+      Stack: '',
+      Summary: `the channel ${name} cannot deliver`,
+      Cause: outcome.error,
+      Advice: 'Check the receiver, or remove the channel and create it with a new address.',
+      Command: command('notify', 'test', name),
+      Since: formatTime(outcome.atMs),
+    }
   })
 }

@@ -29,13 +29,8 @@ export function memoryShortage(view: StoreView, { id, description }: Node, nowMs
     .filter(({ status }) => Math.abs(nowMs - parseTime(status.timestamp)) < MEMORY_KILL_NOTICE_MS)
   if (!reported && killed.length === 0) return undefined
   const names = new Set(killed.flatMap(({ serviceId }) => view.get('service', serviceId)?.spec.Name ?? []))
-  const victims =
-    names.size > 0
-      ? `, also of ${someOf(
-          [...names].sort().map((name) => `service ${name}`),
-          NAMED,
-        )}`
-      : ''
+  const services = [...names].sort().map((name) => `service ${name}`)
+  const victims = names.size > 0 ? `, also of ${someOf(services, NAMED)}` : ''
   return {
     Kind: 'out-of-memory',
     Severity: 'warning',

@@ -33,10 +33,8 @@ export function updateProblem(view: StoreView, service: Service, nowMs: number):
 }
 
 function paused(view: StoreView, service: Service): Finding | undefined {
-  const {
-    spec: { Name = '' },
-    updateStatus: { State, StartedAt = '' } = {},
-  } = service
+  const { Name = '' } = service.spec
+  const { State, StartedAt = '' } = service.updateStatus ?? {}
   if (!isPaused(State)) return undefined
   const canRollBack = State === 'paused' && service.previousSpec !== undefined
   return {
@@ -52,10 +50,8 @@ function paused(view: StoreView, service: Service): Finding | undefined {
 }
 
 function rolledBack(view: StoreView, service: Service, nowMs: number): Finding | undefined {
-  const {
-    spec: { Name = '' },
-    updateStatus: { StartedAt = '', CompletedAt } = {},
-  } = service
+  const { Name = '' } = service.spec
+  const { StartedAt = '', CompletedAt } = service.updateStatus ?? {}
   if (!hasRolledBackItself(service) || (CompletedAt && !isRecent(CompletedAt, nowMs))) return undefined
   return {
     Kind: 'update-paused',
@@ -69,12 +65,8 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
 }
 
 function waiting(view: StoreView, service: Service, nowMs: number): Finding | undefined {
-  const {
-    id,
-    spec: { Name = '' },
-    updateStatus,
-    updateProgress,
-  } = service
+  const { id, updateStatus, updateProgress } = service
+  const { Name = '' } = service.spec
   const since = isUnderWay(updateStatus?.State) ? updateProgress?.waitsSince : undefined
   const { what, timeoutMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
   if (since === undefined || ageMs(parseTime(since), nowMs) < timeoutMs) return undefined

@@ -76,19 +76,17 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     Endpoint: endpoint(stored.endpoint),
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),
-    ...(stored.problem === undefined
-      ? {}
-      : { Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since } }),
-    ...(stored.jobStatus === undefined
-      ? {}
-      : {
-          JobStatus: {
-            JobIteration: version(stored.jobStatus.iteration),
-            LastExecution: stored.jobStatus.lastExecution,
-            ...(stored.jobStatus.isIdle && { Idle: true }),
-            ...(stored.schedule && { Scheduled: true as const }),
-          },
-        }),
+    ...(stored.problem && {
+      Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since },
+    }),
+    ...(stored.jobStatus && {
+      JobStatus: {
+        JobIteration: version(stored.jobStatus.iteration),
+        LastExecution: stored.jobStatus.lastExecution,
+        ...(stored.jobStatus.isIdle && { Idle: true }),
+        ...(stored.schedule && { Scheduled: true as const }),
+      },
+    }),
   }
 }
 
@@ -140,15 +138,13 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.state === 'pending' && status.wait && { Wait: status.wait }),
       ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
       ...(status.missedPorts && { Warning: listenWarning(status) }),
-      ...(status.container === undefined
-        ? {}
-        : {
-            ContainerStatus: {
-              ContainerID: status.container.ContainerID ?? '',
-              PID: status.container.PID ?? 0,
-              ExitCode: status.container.ExitCode ?? 0,
-            },
-          }),
+      ...(status.container && {
+        ContainerStatus: {
+          ContainerID: status.container.ContainerID ?? '',
+          PID: status.container.PID ?? 0,
+          ExitCode: status.container.ExitCode ?? 0,
+        },
+      }),
       PortStatus: status.ports.length === 0 ? {} : { Ports: status.ports },
     },
     DesiredState: stored.desiredState,
@@ -188,9 +184,7 @@ const encodeAttachedNetwork = encodedOnce((stored: Network) => ({
   Spec: {
     Name: stored.spec.Name,
     Labels: stored.spec.Labels ?? {},
-    ...(stored.spec.DriverConfiguration === undefined
-      ? {}
-      : { DriverConfiguration: swarmDriver(stored.spec.DriverConfiguration) }),
+    ...(stored.spec.DriverConfiguration && { DriverConfiguration: swarmDriver(stored.spec.DriverConfiguration) }),
     ...(stored.spec.EnableIPv6 ? { IPv6Enabled: true } : {}),
     ...(stored.spec.Internal ? { Internal: true } : {}),
     ...(stored.spec.Attachable ? { Attachable: true } : {}),

@@ -1,8 +1,8 @@
 // Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
 
-import type { Node, Task } from '../../../api/objects.ts'
+import type { Node } from '../../../api/objects.ts'
 import { type HoldJson, retirementRefusal } from '../../../api/retirement.ts'
-import { compareTaskStates, type NodeSpec } from '../../../api/spec.ts'
+import type { NodeSpec } from '../../../api/spec.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../../api/validation/sizes.ts'
 import type { CodedError } from '../../../lib/errors.ts'
@@ -11,6 +11,7 @@ import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../../store/types.ts'
+import { hasEnded } from '../../tasks/slots.ts'
 import { volumeHolds } from '../../volumes/retirement.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
@@ -117,10 +118,9 @@ export function dataRefusal(view: StoreView, nodeId: string, holds: readonly Hol
 
 function orphanings(context: ControlContext, view: StoreView, nodeId: string): readonly Change[] {
   const timestamp = formatTime(context.clock.wallMs())
-  const isLive = (task: Task) => compareTaskStates(task.status.state, 'complete') < 0
   return view
     .tasksOfNode(nodeId)
-    .filter(isLive)
+    .filter((task) => !hasEnded(task))
     .map((task) => ({
       kind: 'task-status',
       taskId: task.id,

@@ -8,7 +8,7 @@ import type { StoreEvent, StoreView } from '../../store/types.ts'
 import { choicesAmong } from '../../volumes/choice-texts.ts'
 import { rivalsOf } from '../../volumes/lines.ts'
 import { lostSeconds } from '../../volumes/volume-texts.ts'
-import type { Filters } from '../filters.ts'
+import { equalsOne, type Filters } from '../filters.ts'
 
 export interface ClusterEvent {
   readonly type: ObjectKind | 'container'
@@ -181,13 +181,12 @@ const NAMED = ['daemon', 'container', 'plugin', 'volume', 'network', 'node', 'se
  * compare the beginning of the id or name, whatever the event's type is.
  */
 export function matchesEvent(filters: Filters, event: ClusterEvent): boolean {
-  const exact = (name: string, text: string) => filters.get(name)?.includes(text) ?? true
   const name = event.attributes.name ?? ''
   return (
-    exact('event', event.action) &&
-    exact('type', event.type) &&
-    exact('scope', scopeOf(event)) &&
-    exact('image', event.type === 'container' ? (event.attributes.image ?? '') : event.id) &&
+    equalsOne(filters, 'event', event.action) &&
+    equalsOne(filters, 'type', event.type) &&
+    equalsOne(filters, 'scope', scopeOf(event)) &&
+    equalsOne(filters, 'image', event.type === 'container' ? (event.attributes.image ?? '') : event.id) &&
     NAMED.every(
       (field) => filters.get(field)?.some((value) => event.id.startsWith(value) || name.startsWith(value)) ?? true,
     ) &&

@@ -3,6 +3,7 @@
 import type { Node } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 
@@ -20,9 +21,8 @@ export function engineWarnings(view: StoreView, { Name, TaskTemplate: task }: Se
     .map(({ id, description }) => description.Hostname || id)
     .sort(compareText)
   if (names.length === 0) return []
-  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : ''
   return [
-    `start_interval (--health-start-interval) of ${Name} needs Docker Engine ${START_INTERVAL_SINCE}, so it has no effect on ${names.slice(0, MAX_NAMES).join(', ')}${more}: the first health check there comes after a whole interval`,
+    `start_interval (--health-start-interval) of ${Name} needs Docker Engine ${START_INTERVAL_SINCE}, so it has no effect on ${someOf(names, MAX_NAMES)}: the first health check there comes after a whole interval`,
   ]
 }
 

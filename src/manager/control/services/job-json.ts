@@ -6,7 +6,6 @@ import type { Service } from '../../../api/objects.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem } from '../../cron/schedule-checks.ts'
 import { scheduleOf } from '../../cron/schedule-of.ts'
-import { hostname } from '../../diagnosis/why-history.ts'
 import { redactedText } from '../../rbac/scoped-view.ts'
 import { deployedRun, tasksOfIteration } from '../../schedules/run-result.ts'
 import { nextRunMs } from '../../schedules/schedule-controller.ts'
@@ -14,6 +13,7 @@ import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { isGlobal, jobSize } from '../../tasks/service-settings.ts'
 import { hasEnded, isOlder } from '../../tasks/slots.ts'
+import { nodeName } from '../../volumes/volume-texts.ts'
 
 /** Includes the whole history of runs. */
 export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {
@@ -78,7 +78,7 @@ function logsOf(view: StoreView, job: Service, { iteration }: JobRun): readonly 
     .sort((a, b) => (isOlder(a, b) ? -1 : 1))
     .map((task) => ({
       TaskID: task.id,
-      Place: isGlobal(spec) ? hostname(view, task.nodeId) : isSingle ? '' : String(task.slot),
+      Place: isGlobal(spec) ? nodeName(view, task.nodeId) : isSingle ? '' : String(task.slot),
       TTY: task.spec.ContainerSpec?.TTY ?? false,
     }))
 }

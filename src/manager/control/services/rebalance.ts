@@ -156,26 +156,24 @@ export function rebalanceStatus(
     const message =
       run.message || (volume && `the volume ${volume.spec.Name} is moving`) || waitingFor(whole, stored, moving)
     const shown = run.state === 'running' ? underWay : []
-    return [
-      {
-        ServiceID: service.id,
-        Service: service.spec.Name ?? '',
-        State: run.state,
-        Cause: run.cause,
-        StartedAt: run.startedAt,
-        EndedAt: run.endedAt,
-        Planned: run.planned,
-        Done: Math.max(0, run.begun - underWay.length - (volume ? 1 : 0)),
-        UnderWay: shown.map(({ task, predecessor, stage }) => ({
-          Task: `${service.spec.Name}.${task.slot}`,
-          TaskID: task.id,
-          From: nodeJson(view, predecessor?.nodeId ?? ''),
-          To: nodeJson(view, task.nodeId),
-          Stage: stage,
-        })),
-        Message: redactedText(view, message, service),
-      },
-    ]
+    return {
+      ServiceID: service.id,
+      Service: service.spec.Name ?? '',
+      State: run.state,
+      Cause: run.cause,
+      StartedAt: run.startedAt,
+      EndedAt: run.endedAt,
+      Planned: run.planned,
+      Done: Math.max(0, run.begun - underWay.length - (volume ? 1 : 0)),
+      UnderWay: shown.map(({ task, predecessor, stage }) => ({
+        Task: `${service.spec.Name}.${task.slot}`,
+        TaskID: task.id,
+        From: nodeJson(view, predecessor?.nodeId ?? ''),
+        To: nodeJson(view, task.nodeId),
+        Stage: stage,
+      })),
+      Message: redactedText(view, message, service),
+    }
   })
 }
 

@@ -128,11 +128,8 @@ export function loginWarnings(
   current: Service,
   next: Service,
 ): readonly string[] {
-  if (
-    !mayKeepLogin(rights, current.spec, next.spec) &&
-    hasCredentials(current.registryAuth) &&
-    !hasCredentials(next.registryAuth)
-  )
+  const isLost = hasCredentials(current.registryAuth) && !hasCredentials(next.registryAuth)
+  if (isLost && !mayKeepLogin(rights, current.spec, next.spec))
     return [
       `service ${next.spec.Name} loses its registry login, which was for another image: --with-registry-auth sends yours`,
     ]

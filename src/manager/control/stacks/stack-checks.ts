@@ -19,14 +19,8 @@ import type { StoreView } from '../../store/types.ts'
 
 /** Call this before planning, whose cost grows with these sizes. @throws {CodedError} INVALID_ARGUMENT */
 export function checkStackSize(view: StoreView, { Networks, Secrets, Configs, Services }: WantedStack): void {
-  for (const [kind, { length }] of Object.entries({
-    networks: Networks,
-    secrets: Secrets,
-    configs: Configs,
-    services: Services,
-  })) {
-    checkCount(`${kind} in a stack`, LIMITS.stackObjects, length)
-  }
+  const lists = { networks: Networks, secrets: Secrets, configs: Configs, services: Services }
+  for (const [kind, { length }] of Object.entries(lists)) checkCount(`${kind} in a stack`, LIMITS.stackObjects, length)
   for (const { Spec } of Services) {
     naming('service', Spec.Name, () => validateServiceSize(Spec, view.byName('service', Spec.Name ?? '')?.spec))
   }

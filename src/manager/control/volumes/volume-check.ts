@@ -19,12 +19,8 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
   const { view, clock } = context
   const answers = await surveyAll(context, 0)
   const Nodes = [...answers].map(([nodeId, answer]) => {
-    const {
-      rsync = '',
-      hasReflinks = false,
-      freeBytes = 0,
-      problem = '',
-    }: Partial<Inventory> = typeof answer === 'string' ? { problem: answer } : answer
+    const inventory: Partial<Inventory> = typeof answer === 'string' ? { problem: answer } : answer
+    const { rsync = '', hasReflinks = false, freeBytes = 0, problem = '' } = inventory
     return { Node: nodeName(view, nodeId), Rsync: rsync, Reflinks: hasReflinks, FreeBytes: freeBytes, Problem: problem }
   })
   const volumes = view.list('volume')

@@ -39,11 +39,7 @@ export async function useVolume(context: MaintenanceContext, input: string): Pro
   )
     throw refused(view, meant, `the volume has just gone to node ${nodeName(view, later.nodeId)}`)
   const choices = choicesFor(view, findVolume(view, input))
-  const [
-    {
-      volume: { nodeId },
-    },
-  ] = choices
+  const { nodeId } = choices[0].volume
   const Used = choices.map(({ name }) => `${nodeName(view, nodeId)}/${name}`)
   const Replaced = choices.flatMap(({ losers }) =>
     losers.filter(({ presence }) => presence !== 'missing').map((loser) => volumeReference(view, loser)),

@@ -8,6 +8,7 @@ import { isAttachment } from '../../../api/object-facts.ts'
 import type { Node, Task } from '../../../api/objects.ts'
 import type { WhyEventJson, WhyJson } from '../../../api/why.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
+import { countText } from '../../../lib/text/count-text.ts'
 import { newestEvents, newestTasks, taskEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
 import { awaitsNode } from '../../diagnosis/why-placement.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
@@ -51,7 +52,7 @@ function nowText(node: Node, tasks: readonly Task[]): string {
   const { state, message } = node.status
   const running = tasks.filter(isRunning).length
   const Availability = node.spec.Availability ?? 'active'
-  return `${state}${message ? ` (${message})` : ''}, availability ${Availability}, ${running} ${running === 1 ? 'task' : 'tasks'} running`
+  return `${state}${message ? ` (${message})` : ''}, availability ${Availability}, ${countText(running, 'task')} running`
 }
 
 function availability(node: Node, tasks: readonly Task[]): readonly string[] {
@@ -106,7 +107,7 @@ function waitingFor(view: StoreView, info: NodeInfo): readonly string[] {
   const waiting = view.list('task').filter((task) => awaitsNode(task) && (!task.nodeId || task.nodeId === info.node.id))
   const lines = [...groupBy(waiting, (task) => task.serviceId)].slice(0, MAX_SERVICES + 1).map(([, group]) => {
     const [first] = group
-    const what = `${group.length} waiting ${group.length === 1 ? 'task' : 'tasks'} of service ${first!.serviceName}`
+    const what = `${countText(group.length, 'waiting task')} of service ${first!.serviceName}`
     const refusal = refusalOf(filtersWithVolumes(wholeView(view), storedObject(view, first!)), info)
     if (!refusal) return `it would do for ${what}`
     return `not chosen for ${what}: ${refusal.reason}${refusal.detail ? ` (${refusal.detail})` : ''}`

@@ -24,7 +24,7 @@ export function whySubject(view: StoreView, input: string, kind?: WhyKind): WhyS
     if (exact) return exact
   }
   const what = kind ?? 'task, service or node'
-  const found = input === '' ? [] : (firstOf(candidates(view, input, kinds)) ?? [])
+  const found = input === '' ? [] : candidates(view, input, kinds)
   const [first, ...others] = found
   if (!first) throw new CodedError('NO_SUCH_OBJECT', `${what} ${input} not found`)
   if (others.length > 0) {
@@ -37,18 +37,14 @@ export function whySubject(view: StoreView, input: string, kind?: WhyKind): WhyS
   return first
 }
 
-function firstOf(lists: Iterable<readonly WhySubject[]>): readonly WhySubject[] | undefined {
-  for (const list of lists) if (list.length > 0) return list
-  return undefined
-}
-
-/** Yields the matches by name, then those by slot, then those by the beginning of an id. */
-function* candidates(view: StoreView, input: string, kinds: readonly WhyKind[]): Iterable<readonly WhySubject[]> {
-  yield kinds.flatMap((kind): readonly WhySubject[] =>
+/** The matches by name; without any, those by slot; without any, those by the beginning of an id. */
+function candidates(view: StoreView, input: string, kinds: readonly WhyKind[]): readonly WhySubject[] {
+  const byName = kinds.flatMap((kind): readonly WhySubject[] =>
     kind === 'task' ? named(view, input) : view.list(kind).filter((one) => nameOf(one) === input),
   )
-  if (kinds.includes('task')) yield inSlot(view, input)
-  yield kinds.flatMap((kind): readonly WhySubject[] => startingWith(view, kind, input))
+  if (byName.length > 0) return byName
+  const bySlot = kinds.includes('task') ? inSlot(view, input) : []
+  return bySlot.length > 0 ? bySlot : kinds.flatMap((kind) => startingWith(view, kind, input))
 }
 
 /** Finds a task by its full name, which ends with the task's id. */

@@ -7,12 +7,13 @@ import { compareTaskStates } from '../../../api/spec.ts'
 import type { WhyEventJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { errorOf } from '../../diagnosis/why-failure.ts'
-import { hostname, slotName } from '../../diagnosis/why-history.ts'
+import { slotName } from '../../diagnosis/why-history.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { currentUpdateSettings } from '../../tasks/service-settings.ts'
 import { dueMs, isLive } from '../../tasks/slots.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
+import { nodeName } from '../../volumes/volume-texts.ts'
 
 const MAX_LINES = 4
 const HOLDS = {
@@ -34,7 +35,7 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
   const failures = failed.slice(-MAX_LINES).map((task) => {
     const { state } = task.status
     const error = errorOf(task)
-    return `${slotName(view, task)} (task ${task.id}) ${state} on node ${hostname(view, task.nodeId)}${error ? `: ${error}` : ''}`
+    return `${slotName(view, task)} (task ${task.id}) ${state} on node ${nodeName(view, task.nodeId)}${error ? `: ${error}` : ''}`
   })
   const state = updateStatus.State
   if (state === 'updating' || state === 'rollback_started') return underWay(view, service, tasks, nowMs, failures)
@@ -90,12 +91,8 @@ function underWay(
   const delays = made.flatMap(({ settledAt, ...task }): WhyWaitJson[] => {
     const untilMs = settledAt ? parseTime(settledAt) + settings.delayMs : 0
     if (untilMs <= nowMs) return []
-    return [
-      {
-        For: `the update's next slot (delay after ${task.serviceName}.${task.slot || task.nodeId})`,
-        Until: formatTime(untilMs),
-      },
-    ]
+    const For = `the update's next slot (delay after ${task.serviceName}.${task.slot || task.nodeId})`
+    return [{ For, Until: formatTime(untilMs) }]
   })
   const watchMs = settings.delayMs >= settings.monitorMs ? settings.delayMs + 1_000 : settings.monitorMs
   const endMs = lastSlotDoneAt ? parseTime(lastSlotDoneAt) + watchMs : 0

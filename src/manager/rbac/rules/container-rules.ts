@@ -110,12 +110,7 @@ function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => re
   return (id, { view, stack, exceptions }) => {
     const spec = view.get(kind, id)?.spec
     if (!spec || stackIn(spec) === stack || exceptions[`${kind}s`].includes(spec.Name ?? '')) return []
-    return [
-      {
-        rule: 'foreign-secret',
-        does: `uses the ${kind} ${spec.Name}, which is not of its stack`,
-        flag: `--${kind} ${spec.Name}`,
-      },
-    ]
+    const does = `uses the ${kind} ${spec.Name}, which is not of its stack`
+    return [{ rule: 'foreign-secret', does, flag: `--${kind} ${spec.Name}` }]
   }
 }

@@ -2,6 +2,7 @@
 
 import type { Exceptions } from '../../../api/rbac/records.ts'
 import type { Annotations } from '../../../api/spec.ts'
+import { isRecord } from '../../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -74,9 +75,7 @@ export function isLocking({ rule }: Violation): boolean {
 /** A key that is equal for equivalent violations. */
 export function violationKey({ rule, does, detail }: Violation): string {
   return JSON.stringify([rule, does, detail], (_, value: unknown) =>
-    typeof value === 'object' && value !== null && !Array.isArray(value)
-      ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
-      : value,
+    isRecord(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value,
   )
 }
 
