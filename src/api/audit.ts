@@ -45,7 +45,7 @@ export interface AuditedObject {
   readonly Planned?: AuditedObject['Change']
   /** paths of the changed fields */
   readonly Fields?: readonly string[] | undefined
-  /** new values of the few fields that cannot hold a secret; see manager/audit/changed-fields.ts */
+  /** new values of the few fields that cannot hold a secret; see `listed` in manager/audit/audited-objects.ts */
   readonly Values?: Readonly<Record<string, string>> | undefined
   /** number of fields that did not fit into the record */
   readonly MoreFields?: number | undefined

@@ -11,7 +11,7 @@ import { writeConfig } from '../../src/cli/compose/write-config.ts'
 import { recipeOf } from '../../src/cli/images/build-service.ts'
 import { modelForBuilds } from '../../src/cli/images/build-stack.ts'
 import { findBuilder } from '../../src/cli/images/builder.ts'
-import { imageViolations } from '../../src/manager/rbac/rules/container-rules.ts'
+import { imageViolations } from '../../src/manager/rbac/rules/service-rules.ts'
 import type { Scope } from '../../src/manager/rbac/rules/violation.ts'
 
 const load = (texts: readonly string[], { isBuilding = true, directory = '/project' } = {}) =>

@@ -6,13 +6,13 @@ import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Audit } from '../../src/api/objects.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
 import { AuditTrimmer } from '../../src/manager/audit/audit-trimmer.ts'
+import { changedFields } from '../../src/manager/audit/audited-objects.ts'
 import {
   type AuditedRequest,
   auditedProposer,
   creationOf,
   doneRecord,
 } from '../../src/manager/audit/audited-proposer.ts'
-import { changedFields } from '../../src/manager/audit/changed-fields.ts'
 import { Shares } from '../../src/manager/audit/surplus.ts'
 import { makesStoreGrow } from '../../src/manager/disk-guard.ts'
 import { encodeTransaction } from '../../src/manager/store/entry.ts'

@@ -5,7 +5,7 @@ import { allObjects } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { muteChannel, removeChannel } from '../../src/manager/control/cluster/channels.ts'
-import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
+import type { AlertmanagerBody } from '../../src/manager/notify/channel-request.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { DELIVERED, NotifiedCluster } from '../sim/subsystems/notified-cluster.ts'
 

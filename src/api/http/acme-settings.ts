@@ -1,6 +1,6 @@
 // Reads the cluster's settings for ACME, and how a service's own choice of a server changes them.
 
-import { directoryOf } from '../routes/acme-servers.ts'
+import { directoryOf } from '../routes/route-values.ts'
 import { PROXY } from '../settings/proxy.ts'
 import { settingValue } from '../settings/setting.ts'
 import type { SwarmSpec } from '../spec.ts'

@@ -4,7 +4,7 @@
 import { domainToASCII } from 'node:url'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/ip/cidr.ts'
-import type { User } from './route.ts'
+import type { Route, User } from './route.ts'
 
 const MAX_ITEMS = 1_000
 const MAX_HOST = 253
@@ -47,7 +47,7 @@ export function hostOf(text: string): string {
 }
 
 /** Clients send no server name (SNI) for an IP address, so the proxy could not choose a certificate. */
-export function requireName(host: string): void {
+function requireName(host: string): void {
   if (parseAddress(host)) throw invalid('host', host, 'HTTPS needs a name, not an address')
 }
 
@@ -125,4 +125,54 @@ export function sendersIn(text: string): readonly string[] {
     () => itemsOf(text.replace(/\s+/g, ',')).map(rangeOf),
     () => [],
   )
+}
+
+export type Address = Pick<Route, 'scheme' | 'host' | 'path' | 'port'>
+
+/** @throws {ValueError} */
+export function addressOf(text: string): Address {
+  const [, scheme = 'https', host, early, path = '/', late] =
+    /^(?:(https?):\/\/)?([^/:]+)(?::(\d+))?(\/[^:]*)?(?::(\d+))?$/i.exec(text) ?? []
+  if (!host || (early && late)) throw invalid('route', text, 'must be [https://|http://]HOST[/path][:port]')
+  const port = early ?? late
+  const address: Address = {
+    scheme: scheme.toLowerCase() === 'http' ? 'http' : 'https',
+    host: hostOf(host),
+    path: folderOf(path),
+    port: port === undefined ? undefined : portOf(port),
+  }
+  if (address.scheme === 'https') requireName(address.host)
+  return address
+}
+
+/**
+ * Adds `www.` to the host, or removes it if the host has it. Returns undefined for a wildcard.
+ * @throws {ValueError}
+ */
+export function wwwTwin(host: string): string | undefined {
+  if (host.startsWith('*.')) return undefined
+  return host.startsWith('www.') ? host.slice('www.'.length) : hostOf(`www.${host}`)
+}
+
+const DIRECTORIES: ReadonlyMap<string, string> = new Map([
+  ['letsencrypt', 'https://acme-v02.api.letsencrypt.org/directory'],
+  ['letsencrypt-staging', 'https://acme-staging-v02.api.letsencrypt.org/directory'],
+])
+
+export const ACME_SERVER_NAMES: readonly string[] = [...DIRECTORIES.keys()]
+export const ACME_SERVERS = `off, ${ACME_SERVER_NAMES.join(', ')}, or the https URL of a directory`
+
+export function directoryOf(text: string): string | undefined {
+  return DIRECTORIES.get(text) ?? (/^https:\/\/[^\s@]{1,500}$/.test(text) && URL.canParse(text) ? text : undefined)
+}
+
+/**
+ * Parses the route option `acme`: on, off, or an ACME server, for which the URL of its directory is returned.
+ * @throws {ValueError}
+ */
+export function acmeOptionOf(text: string): boolean | string {
+  if (/^(on|off|true|false)$/i.test(text)) return switchOf(text)
+  const directory = directoryOf(DIRECTORIES.has(text.toLowerCase()) ? text.toLowerCase() : text)
+  if (directory === undefined) throw invalid('server', text, `must be on, ${ACME_SERVERS}`)
+  return directory
 }

@@ -1,8 +1,7 @@
 // The cluster's settings for its HTTP proxy and for ACME.
 
 import { LEVELS } from '../feature-levels.ts'
-import { ACME_SERVER_NAMES, ACME_SERVERS, directoryOf } from '../routes/acme-servers.ts'
-import { sendersIn } from '../routes/route-values.ts'
+import { ACME_SERVER_NAMES, ACME_SERVERS, directoryOf, sendersIn } from '../routes/route-values.ts'
 import { parseConstraint } from '../validation/constraint.ts'
 import { isImageReference } from '../validation/image-reference.ts'
 import { flag, formatOf, textThat } from './formats.ts'

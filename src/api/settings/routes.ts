@@ -2,7 +2,6 @@
 
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
 import { LEVELS } from '../feature-levels.ts'
-import { ACME_SERVER_NAMES, acmeOptionOf } from '../routes/acme-servers.ts'
 import {
   headerNameOf,
   headerNamesOf,
@@ -14,8 +13,10 @@ import {
   urlTemplateOf,
 } from '../routes/header-values.ts'
 import type { Header } from '../routes/route.ts'
-import { addressOf } from '../routes/route-address.ts'
 import {
+  ACME_SERVER_NAMES,
+  acmeOptionOf,
+  addressOf,
   folderOf,
   hostOf,
   invalid,

@@ -3,16 +3,16 @@
 
 import { isMisplaced } from '../../api/convergence/older-texts.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import type { WhyEventJson } from '../../api/why.ts'
+import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { storedObject } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isLive, isOlder } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { errorOf } from './why-failure.ts'
 
 export interface WhyOptions {
   /** wall time */
@@ -189,4 +189,17 @@ function whyRemoved(service: Service, task: Task): string {
   const iteration = service.jobStatus?.iteration ?? 0
   if (task.jobIteration !== undefined && task.jobIteration !== iteration) return 'the job started a new run'
   return task.slot > 0 ? 'the service was scaled down' : 'the service does not run on that node any more'
+}
+
+/** The task's error, prefixed with its cause; empty if it has neither. */
+export function errorOf({ status }: Task): string {
+  return withCause(status.error, status.cause, 'with-output')
+}
+
+/** Names the task whose log is worth reading: the last one that has had a container and has failed, or whose health check fails. */
+export function lastFailure(tasks: readonly Task[], nameOf: (task: Task) => string): Pick<WhyJson, 'FailedTask'> {
+  const [last] = tasks
+    .filter(({ status }) => status.container && (status.state === 'failed' || status.cause))
+    .sort((a, b) => compareText(b.status.timestamp, a.status.timestamp))
+  return last ? { FailedTask: { ID: last.id, Name: nameOf(last) } } : {}
 }

@@ -1,17 +1,24 @@
-// Explains why tasks wait for a node, by applying the scheduler's filters to the current nodes.
+// Explains why tasks wait for a node: which of the scheduler's filters refuse the current nodes, and which services hold the resources that
+// a task needs (reserved CPUs, memory, generic resources and host-mode ports).
 
-import type { Task } from '../../api/objects.ts'
+import { bytesText } from '../../api/disk-pressure.ts'
+import { occupiesNode } from '../../api/object-facts.ts'
+import type { Node, Task } from '../../api/objects.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/why.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
-import { refusalOf } from '../placement/filters.ts'
-import type { NodeInfo } from '../placement/node-info.ts'
+import { passes, refusalOf } from '../placement/filters.ts'
+import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
+import { hostPortsOf, NodeInfo, type Room } from '../placement/node-info.ts'
+import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive, newest } from '../tasks/slots.ts'
 import { filtersWithVolumes } from '../volumes/volume-filter.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 
 const MAX_CANDIDATES = 50
 
@@ -70,4 +77,72 @@ export function placementSummary({ Nodes, Fit, Refusals }: WhyPlacementJson): st
   const considered = `${countText(Nodes, 'node')} considered`
   if (Fit === 0) return `no node will do: ${considered}; refused: ${reasons}`
   return `${Fit} of ${considered} would do now: the scheduler is about to choose`
+}
+
+const MAX_NODES = 3
+const MAX_HOLDERS = 3
+
+/** Something that the task needs and the node lacks. */
+interface Lack {
+  readonly what: string
+  /** how much of the lacking resource the tasks of one slot hold */
+  readonly heldBy: (slot: readonly Task[]) => number
+  readonly text?: (amount: number) => string
+}
+
+/**
+ * For the first few nodes that would take the task if they were empty, returns a sentence that says who holds the lacking resources. The
+ * sentences reveal no name, count or amount of services that the view hides.
+ */
+export function roomHolders(view: StoreView, waiting: Task): readonly string[] {
+  const [whole, task] = [wholeView(view), storedObject(view, waiting)]
+  if (!awaitsNode(task) || !mayKeepRoom({ ...task, jobIteration: undefined })) return []
+  const filters = filtersWithVolumes(whole, task)
+  const isSuitable = (node: Node): boolean =>
+    (task.nodeId || node.id) === node.id && passes(filters, new NodeInfo(node))
+  return whole
+    .list('node')
+    .filter(isSuitable)
+    .slice(0, MAX_NODES)
+    .flatMap((node) => {
+      const room = nodeInfoOf(node, whole).roomFor(task, startsAfterOthers(whole, task))
+      const holding = whole.tasksOfNode(node.id).filter((other) => occupiesNode(other) || keepsRoom(whole, other))
+      const held = lacksOf(task, room).map((lack) => `${lack.what} held by ${holdersText(view, holding, lack)}`)
+      return held.length > 0 ? [`on node ${nodeName(view, node.id)}, ${held.join(', and ')}`] : []
+    })
+}
+
+function lacksOf(task: Task, room: Room): readonly Lack[] {
+  const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = task.spec.Resources?.Reservations ?? {}
+  const lacks: Lack[] = []
+  if (MemoryBytes > Math.max(0, room.freeMemoryBytes))
+    lacks.push({ what: 'the memory is', heldBy: (slot) => slotRoom(slot).memoryBytes, text: bytesText })
+  if (NanoCPUs > Math.max(0, room.freeNanoCpus))
+    lacks.push({ what: 'the CPUs are', heldBy: (slot) => slotRoom(slot).nanoCpus, text: (nanos) => `${nanos / 1e9}` })
+  if (GenericResources.length > 0 && room.freeGenericResources().choose(GenericResources) === undefined) {
+    const kinds = new Set(GenericResources.map(kindOf))
+    const heldBy = (slot: readonly Task[]): number =>
+      slotRoom(slot).generic.filter((one) => kinds.has(kindOf(one))).length
+    lacks.push({ what: `the resource ${[...kinds].join(', ')} is`, heldBy })
+  }
+  for (const port of hostPortsOf(task).filter((one) => room.usesHostPort(one)))
+    lacks.push({ what: `port ${port} is`, heldBy: (slot) => Number(slot.flatMap(hostPortsOf).includes(port)) })
+  return lacks
+}
+
+function kindOf({ NamedResourceSpec, DiscreteResourceSpec }: Task['genericResources'][number]): string | undefined {
+  return (NamedResourceSpec ?? DiscreteResourceSpec)?.Kind
+}
+
+function holdersText(view: StoreView, tasks: readonly Task[], { heldBy, text }: Lack): string {
+  const holders = [...groupBy(tasks, ({ serviceId }) => serviceId)]
+    .map(([id, own]) => ({
+      name: view.get('service', id)?.spec.Name,
+      amount: [...groupBy(own, slotKey).values()].reduce((sum, slot) => sum + heldBy(slot), 0),
+    }))
+    .filter(({ amount }) => amount > 0)
+    .sort((a, b) => b.amount - a.amount)
+  const named = holders.filter(({ name }) => name !== undefined).slice(0, MAX_HOLDERS)
+  const parts = named.map(({ name, amount }) => `service ${name}${text ? ` (${text(amount)})` : ''}`)
+  return [...parts, ...(named.length < holders.length ? ['other services'] : [])].join(', ')
 }

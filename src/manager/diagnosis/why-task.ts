@@ -16,8 +16,9 @@ import { isJob, restartSettings } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/problems.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { errorOf, lastFailure } from './why-failure.ts'
 import {
+  errorOf,
+  lastFailure,
   newestEvents,
   placementText,
   slotName,
@@ -27,8 +28,7 @@ import {
   whyMade,
   whyStopped,
 } from './why-history.ts'
-import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
-import { roomHolders } from './why-room.ts'
+import { awaitsNode, placementOf, placementSummary, roomHolders } from './why-placement.ts'
 
 export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   const service = view.get('service', task.serviceId)

@@ -2,10 +2,12 @@
 
 import { unescape as percentDecoded } from 'node:querystring'
 import type { ChannelSettings } from '../../api/notify/records.ts'
+import type { Severity } from '../../api/observe/problems.ts'
+import type { Labels } from '../../api/spec.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { escapeUnits } from '../../lib/text/escape-units.ts'
-import { alertmanagerBody } from './alertmanager-body.ts'
-import { chatText, chatTitle, worstNews } from './chat-text.ts'
-import type { Message } from './message.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { DescribedAlert, Message } from './message.ts'
 import type { ChannelRequest } from './sender.ts'
 
 type Content = Pick<ChannelRequest, 'headers' | 'body'>
@@ -92,4 +94,131 @@ function discordBody(title: string, message: Message): object {
     allowed_mentions: { parse: [] },
     flags: DISCORD_SUPPRESS_EMBEDS,
   }
+}
+
+/** room for the last line, which counts what is left out */
+const FOOTER_BYTES = 120
+
+/** "prod: 2 new problems, 1 resolved, 3 still open" */
+function chatTitle(clusterName: string, { kind, alerts, leftOut }: Message): string {
+  if (kind === 'test') return `${clusterName}: test`
+  const count = (state: DescribedAlert['state']): number => alerts.filter((alert) => alert.state === state).length
+  const [added, ended, open] = [count('new'), count('ended'), count('told') + leftOut]
+  const parts = [
+    ...(added > 0 ? [countText(added, 'new problem')] : []),
+    ...(ended > 0 ? [`${ended} resolved`] : []),
+    ...(open > 0 ? [`${open} still open`] : []),
+  ]
+  return `${clusterName}: ${parts.join(', ')}`
+}
+
+/** The highest severity among the open alerts that the message lists; undefined if it lists only resolved ones. */
+function worstNews(message: Message): Severity | undefined {
+  const open = listed(message).filter(({ state }) => state !== 'ended')
+  return open.some(({ severity }) => severity === 'critical') ? 'critical' : open[0]?.severity
+}
+
+/**
+ * The body of a chat message. It includes each alert's cause and advice if the whole text fits into `maxBytes`. Otherwise it has one line
+ * per alert, and ends with the number of alerts that did not fit.
+ * @param escaped escapes a text for the receiver
+ */
+function chatText(message: Message, maxBytes: number, escaped = (text: string): string => text): string {
+  const alerts = listed(message)
+  const whole = escaped(alerts.map((alert) => [headline(alert), ...details(alert)].join('\n')).join('\n\n'))
+  if (Buffer.byteLength(whole) <= maxBytes) return whole
+  const lines: string[] = []
+  let leftBytes = maxBytes - FOOTER_BYTES
+  for (const alert of alerts) {
+    const line = escaped(headline(alert))
+    leftBytes -= Buffer.byteLength(line) + 1
+    if (leftBytes < 0) break
+    lines.push(line)
+  }
+  const more = alerts.length - lines.length
+  return [...lines, `${more > 0 ? `... and ${more} more. ` : ''}"swarmctl status" shows all open problems.`].join('\n')
+}
+
+function listed({ kind, alerts }: Message): readonly DescribedAlert[] {
+  const states = kind === 'reminder' ? ['new', 'told', 'ended'] : ['new', 'ended']
+  return states.flatMap((state) => alerts.filter((alert) => alert.state === state))
+}
+
+function headline({ kind, state, severity, summary }: DescribedAlert): string {
+  const label = kind === 'test' ? 'TEST' : state === 'ended' ? 'RESOLVED' : severity.toUpperCase()
+  return `${label}: ${summary}`
+}
+
+function details({ cause, advice, command }: DescribedAlert): readonly string[] {
+  return [cause, advice, command && `$ ${command}`].filter((line) => line !== '').map((line) => `  ${line}`)
+}
+
+// A webhook gets version 4 of Alertmanager's format. All alerts of a cluster form one group. As in Alertmanager, each message lists all
+// firing alerts, and those that were resolved since the previous message.
+
+export interface AlertmanagerAlert {
+  readonly status: 'firing' | 'resolved'
+  readonly labels: Labels
+  readonly annotations: Labels
+  readonly startsAt: string
+  readonly endsAt: string
+  readonly generatorURL: string
+  readonly fingerprint: string
+}
+
+export interface AlertmanagerBody {
+  readonly receiver: string
+  readonly status: 'firing' | 'resolved'
+  readonly alerts: readonly AlertmanagerAlert[]
+  readonly groupLabels: Labels
+  readonly commonLabels: Labels
+  readonly commonAnnotations: Labels
+  readonly externalURL: string
+  readonly version: '4'
+  readonly groupKey: string
+  readonly truncatedAlerts: number
+}
+
+/** Go's zero time */
+const NO_END = '0001-01-01T00:00:00Z'
+
+function alertmanagerBody({ name, clusterName }: ChannelSettings, message: Message): AlertmanagerBody {
+  const alerts = message.alerts.map((alert) => alertOf(clusterName, alert))
+  // A test gets its own group, so that resolving it does not close a real incident.
+  const groupLabels = { ...(message.kind === 'test' && { alertname: 'Test' }), cluster: clusterName }
+  const pairs = Object.entries(groupLabels).map(([label, value]) => `${label}="${value}"`)
+  return {
+    receiver: name,
+    status: alerts.some(({ status }) => status === 'firing') ? 'firing' : 'resolved',
+    alerts,
+    groupLabels,
+    commonLabels: common(alerts.map(({ labels }) => labels)),
+    commonAnnotations: common(alerts.map(({ annotations }) => annotations)),
+    externalURL: '',
+    version: '4',
+    groupKey: `{}:{${pairs.join(', ')}}`,
+    truncatedAlerts: message.leftOut,
+  }
+}
+
+function alertOf(cluster: string, alert: DescribedAlert): AlertmanagerAlert {
+  const { kind, state, severity, stack, summary, cause, advice, command } = alert
+  const alertname = kind.replace(/(?:^|-)(.)/g, (_, letter: string) => letter.toUpperCase())
+  return {
+    status: state === 'ended' ? 'resolved' : 'firing',
+    labels: withoutEmpty({ alertname, [alert.objectType]: alert.objectName, cluster, severity, stack }),
+    annotations: withoutEmpty({ summary, description: cause, advice, command }),
+    startsAt: formatTime(alert.startedMs),
+    endsAt: state === 'ended' ? formatTime(alert.endedMs) : NO_END,
+    generatorURL: '',
+    fingerprint: alert.id,
+  }
+}
+
+function withoutEmpty(labels: Labels): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== ''))
+}
+
+function common([first = {}, ...others]: readonly Labels[]): Labels {
+  return Object.fromEntries(Object.entries(first).filter(([name, value]) => others.every((one) => one[name] === value)))
 }

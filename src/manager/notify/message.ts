@@ -2,10 +2,9 @@
 
 import type { Alert, ChannelRecord, ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
-import { redactNames } from '../rbac/redact-names.ts'
+import { redactNames } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
-import { clipped } from './clipped.ts'
-import { problemsOf } from './next-alerts.ts'
+import { clipped, problemsOf } from './next-alerts.ts'
 import { afterMessage } from './pace.ts'
 import { alertId, type ProblemWatch } from './problem-watch.ts'
 

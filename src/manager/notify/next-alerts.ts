@@ -4,8 +4,8 @@ import { LIMITS } from '../../api/limits.ts'
 import type { Alert } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { clipped } from './clipped.ts'
 import { type LastingProblem, type ProblemWatch, SETTLE_MS } from './problem-watch.ts'
 
 /** A change waits this long, so that changes with the same cause are sent in one message. */
@@ -71,4 +71,13 @@ function newAlert({ id, problem, forMs }: LastingProblem, known: Alert | undefin
     startedMs: known?.startedMs ?? (parseTime(problem.Since) || Math.round(wallMs - forMs - SETTLE_MS)),
     endedMs: 0,
   }
+}
+
+const ELLIPSIS_BYTES = 3
+
+export function clipped(text: string, maxBytes: number): string {
+  const line = printable(text.slice(0, maxBytes + 1))
+  if (Buffer.byteLength(line) <= maxBytes) return line
+  const { read } = new TextEncoder().encodeInto(line, new Uint8Array(maxBytes - ELLIPSIS_BYTES))
+  return `${line.slice(0, read)}…`
 }

@@ -7,16 +7,14 @@ import type { Service, Task, Volume } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { slotName } from '../diagnosis/why-history.ts'
-import { awaitsNode } from '../diagnosis/why-placement.ts'
-import { roomHolders } from '../diagnosis/why-room.ts'
+import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { restText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, mayRun } from '../tasks/slots.ts'
-import { failureText } from './failure-text.ts'
-import type { EvaluatedSlot } from './slot-conditions.ts'
+import { type EvaluatedSlot, failureText } from './slot-conditions.ts'
 
 export interface LateSlot {
   readonly since: string

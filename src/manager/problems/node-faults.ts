@@ -1,16 +1,21 @@
-// What nodes report about themselves: engine, network, proxy, disks, certificate and backups.
+// Faults of nodes that are present: engine, network, proxy, disks, certificate, backups, address family, memory and clock.
 
 import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, FATAL_PROBLEMS } from '../../api/data-plane.ts'
 import { spaceLeftText } from '../../api/disk-pressure.ts'
+import { MEMORY_KILL_NOTICE_MS } from '../../api/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { isKilledByNode } from '../../api/observe/task-cause.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'
+import { BACKDATE_MS } from '../../lib/net/x509-node.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { mayRun } from '../tasks/slots.ts'
-import { toSecond } from '../volumes/volume-texts.ts'
-import { otherFamilies } from './address-families.ts'
+import { nodeName, nodeReference, toSecond } from '../volumes/volume-texts.ts'
 import { whyNode } from './nodes.ts'
 import { isOfPaths } from './paths.ts'
 import { command, type Finding, isAway, ofNode } from './problem.ts'
@@ -147,4 +152,108 @@ function backup({ description: { BackupProblem } }: Node): Fault | undefined {
     Cause: BackupProblem,
     Advice: 'Remove the cause on that manager; it tries again by itself.',
   }
+}
+
+const addressOf = (node: Node): string => node.dataPathAddress || node.status.address
+const familyOf = (node: Node): string => (addressOf(node).includes(':') ? 'IPv6' : 'IPv4')
+
+/** The cluster's address family is that of most nodes; in a tie, that of the node with the lowest number. */
+function otherFamilies(view: StoreView, present: readonly Node[]): readonly ProblemJson[] {
+  const nodes = present.filter((node) => addressOf(node) !== '')
+  const [six, four] = ['IPv6', 'IPv4'].map((family) => nodes.filter((node) => familyOf(node) === family))
+  if (!six?.length || !four?.length) return []
+  const first = (some: readonly Node[]): number => Math.min(...some.map(({ number }) => number))
+  const isSix = (six.length - four.length || first(four) - first(six)) > 0
+  const family = isSix ? 'IPv6' : 'IPv4'
+  return (isSix ? four : six).map((node) =>
+    ofNode(node, 'address', {
+      Kind: 'node-fault',
+      Severity: 'critical',
+      Summary: `node ${node.description.Hostname || node.id} has no tunnels to the nodes that use ${family}`,
+      Cause: `its address ${addressOf(node)} is ${familyOf(node)}, and all nodes need the same family`,
+      Advice: `Drain the node, let it leave, and join it again with an ${family} address as --advertise-addr or --data-path-addr.`,
+      Command: whyNode(view, node),
+      Since: '',
+    }),
+  )
+}
+
+const NAMED = 3
+
+export function memoryProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {
+  return view.list('node').flatMap((node) => {
+    const finding = node.status.state === 'down' || isAway(node, nowMs) ? undefined : memoryShortage(view, node, nowMs)
+    return finding ? [ofNode(node, 'memory', finding)] : []
+  })
+}
+
+/** Also checks the tasks' statuses, because a node may be too old to report a shortage, or unable to read its kernel's log. */
+export function memoryShortage(view: StoreView, { id, description }: Node, nowMs: number): Finding | undefined {
+  const reported = description.MemoryShortage
+  const killed = wholeView(view)
+    .tasksOfNode(id)
+    .filter(({ status }) => isKilledByNode(status.cause))
+    .filter(({ status }) => Math.abs(nowMs - parseTime(status.timestamp)) < MEMORY_KILL_NOTICE_MS)
+  if (!reported && killed.length === 0) return undefined
+  const names = new Set(killed.flatMap(({ serviceId }) => view.get('service', serviceId)?.spec.Name ?? []))
+  const services = [...names].sort().map((name) => `service ${name}`)
+  const victims = names.size > 0 ? `, also of ${someOf(services, NAMED)}` : ''
+  return {
+    Kind: 'out-of-memory',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, id)} is out of memory`,
+    Cause:
+      reported?.HasKilled || killed.length > 0
+        ? `its kernel has killed processes that were at no limit of their own${victims}`
+        : 'hardly any is available, and its programs wait for it',
+    Advice: 'See what uses its memory. Give services memory limits and reservations, or give the node more memory.',
+    Command: command('stats', '--node', nodeReference(view, id)),
+    Since: reported?.Since ?? killed.map(({ status }) => status.timestamp).sort()[0] ?? '',
+  }
+}
+
+const UNITS: readonly (readonly [name: string, ms: number])[] = [
+  ['year', 365.25 * 86_400_000],
+  ['day', 86_400_000],
+  ['hour', 3_600_000],
+  ['minute', 60_000],
+]
+
+export function clockProblems(view: StoreView): readonly ProblemJson[] {
+  const nodes = view
+    .list('node')
+    .filter(({ status, clockAheadMs }) => status.state === 'ready' || clockAheadMs !== undefined)
+  if (nodes.every(({ clockAheadMs }) => clockAheadMs === undefined)) return []
+  const usual = usualNode(nodes)
+  return nodes.flatMap((node) => {
+    const byMs = aheadMs(node) - aheadMs(usual)
+    if (Math.abs(byMs) <= CLOCKS_DIFFER_MS) return []
+    const endsConnections = Math.abs(byMs) >= BACKDATE_MS
+    return ofNode(node, 'clock', {
+      Kind: 'clock',
+      Severity: endsConnections ? 'critical' : 'warning',
+      Summary: `the clock of node ${nodeName(view, node.id)} is ${spanText(Math.abs(byMs))} ${byMs > 0 ? 'ahead of' : 'behind'} that of node ${nodeName(view, usual.id)}`,
+      Cause: endsConnections ? "nodes may refuse each other's certificates" : '',
+      Advice:
+        'Compare `date -u` on both, and synchronize the wrong clock, for example with `timedatectl set-ntp true`.',
+      Command: '',
+      Since: '',
+    })
+  })
+}
+
+/** The node with the median clock. Of two in the middle, the one whose clock is closer to the leader's. */
+function usualNode(nodes: readonly Node[]): Node {
+  const sorted = nodes.toSorted((a, b) => aheadMs(a) - aheadMs(b))
+  const [low, high] = [sorted[Math.floor((sorted.length - 1) / 2)]!, sorted[Math.floor(sorted.length / 2)]!]
+  return Math.abs(aheadMs(low)) <= Math.abs(aheadMs(high)) ? low : high
+}
+
+function aheadMs({ clockAheadMs = 0 }: Node): number {
+  return clockAheadMs
+}
+
+function spanText(spanMs: number): string {
+  const [name, unitMs] = UNITS.find(([, ms]) => spanMs >= 1.5 * ms) ?? ['second', 1_000]
+  return countText(Math.round(spanMs / unitMs), name)
 }

@@ -1,21 +1,23 @@
-// Services that lack replicas, keep failing, or do not get what their spec asks for.
+// Services that lack replicas, keep failing, do not get what their spec asks for, or whose routes keep answering with 5xx or hang.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
+import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { listenWarning, targetPorts } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { routeErrors, routeErrorsText } from '../http/route-errors.ts'
 import { ageMs } from '../loop/waits.ts'
+import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { restartSettings } from '../tasks/service-settings.ts'
 import { isPaused } from '../tasks/update-run.ts'
-import { loopText } from './failure-text.ts'
 import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
-import { type CrashLoop, type EvaluatedSlot, isShortLived } from './slot-conditions.ts'
+import { type CrashLoop, type EvaluatedSlot, isShortLived, loopText } from './slot-conditions.ts'
 
 const AT_ONCE_MS = 5_000
 const AFTER_EXIT_0 =
@@ -131,4 +133,32 @@ export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number):
     Command: command('why', '--type', 'service', Name),
     Since: problem.since,
   }
+}
+
+const ADVICE_BY_STATUS: Readonly<Record<number, string>> = {
+  [CLIENT_LEFT]: 'Check what its tasks wait for, such as a database, and that the nodes reach each other.',
+  502: 'Check that its tasks listen on the port of the route, on all addresses, and that the nodes reach each other.',
+  503: 'Check that its tasks, and the server of its forward auth if it has one, take requests.',
+  504: 'Check why its tasks answer so late, and that the nodes reach each other.',
+}
+
+export function routeProblems(view: StoreView): readonly ProblemJson[] {
+  return [...routeErrors(wholeView(view))].flatMap(([name, [worst, ...others]]) => {
+    const service = view.byName('service', name)
+    // A user who scales a service to 0 knows that it does not answer.
+    if (!worst || !service?.httpRole || service.spec.Mode?.Replicated?.Replicas === 0) return []
+    const { Status, Since } = worst.json
+    const hangs = Status === CLIENT_LEFT
+    return ofService(view, service, {
+      Kind: 'route-failing',
+      Severity: 'critical',
+      Summary: `${name} ${hangs ? 'does not answer' : `keeps answering with ${Status}`}${others.length > 0 ? ` on ${countText(others.length + 1, 'route')}` : ''}`,
+      Cause: routeErrorsText(worst),
+      Advice:
+        ADVICE_BY_STATUS[Status] ??
+        `Read what its tasks print, with \`${command('service', 'logs', '--tail', '20', name)}\`.`,
+      Command: command('route', 'logs', '--status', hangs ? String(Status) : '5xx', '--tail', '20', name),
+      Since,
+    })
+  })
 }

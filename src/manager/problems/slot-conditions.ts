@@ -1,9 +1,11 @@
-// The conditions of a service's slots, from the store.
+// Derives the conditions of a service's slots from the store, and describes their failures.
 
 import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
+import { predecessorError } from '../../api/convergence/older-texts.ts'
 import { type SlotCondition, slotCondition } from '../../api/convergence/slot-condition.ts'
 import { serves, startMs } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
@@ -40,4 +42,13 @@ function slotTasks(view: StoreView, { id, spec, jobStatus }: Service): readonly 
   const isCurrent = ({ desiredState, jobIteration = 0 }: Task): boolean =>
     desiredState !== 'remove' && (!jobStatus || jobIteration === jobStatus.iteration)
   return [...groupBy(view.tasksOfService(id).filter(isCurrent), (task) => (byNode ? task.nodeId : task.slot)).values()]
+}
+
+export function failureText({ status }: Task): string {
+  if (status.state === 'complete') return 'its program exits with 0'
+  return withCause(status.error, status.cause, 'without-output') || status.state
+}
+
+export function loopText({ series, task }: CrashLoop): string {
+  return series.last ? failureText(series.last) : predecessorError(task.origin)
 }

@@ -1,20 +1,22 @@
-// Updates of single services that wait, are paused, or were rolled back.
+// Updates of single services that wait, are paused or were rolled back, and stacks whose newest release has failed or was rolled back
+// automatically.
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import type { Service, Task } from '../../api/objects.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { awaitsNode } from '../diagnosis/why-placement.ts'
-import { roomHolders } from '../diagnosis/why-room.ts'
+import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
 import { ageMs } from '../loop/waits.ts'
+import { wholeView } from '../rbac/scoped-view.ts'
+import { withShownReasons } from '../rbac/shown-texts.ts'
 import { hasRolledBackItself } from '../releases/history.ts'
 import type { StoreView } from '../store/types.ts'
 import { newest } from '../tasks/slots.ts'
 import { isPaused, isUnderWay } from '../tasks/update-run.ts'
-import { failureText } from './failure-text.ts'
 import { STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
-import { command, type Finding, isRecent, ofService } from './problem.ts'
+import { command, type Finding, isRecent, ofService, serviceKey, VIEWER } from './problem.ts'
+import { failureText } from './slot-conditions.ts'
 
 /** What an update can wait for, and after how long that wait is reported as a problem. */
 const WAITS = {
@@ -92,4 +94,37 @@ function lastFailed(view: StoreView, { id, updateStatus: { StartedAt = '' } = {}
     .tasksOfService(id)
     .filter(({ status, meta }) => ['failed', 'rejected'].includes(status.state) && meta.createdAt >= StartedAt)
   return newest(failed.filter((task) => !isEndedByNode(task)))
+}
+
+export function releaseProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {
+  const failed = wholeView(view)
+    .list('release')
+    .filter(({ state }) => state === 'failed')
+  return [...new Set(failed.map(({ stack }) => stack))].flatMap((stack) => {
+    const history = view.releasesOf(stack)
+    const [before, last] = [history.at(-2), history.at(-1)]
+    // `docker stack rm` leaves the history behind.
+    if (!last || view.servicesOfStack(stack).length === 0) return []
+    if (last.state === 'failed') return failure(view, last, undefined)
+    const isRolledBack = last.cause === 'take-back' && before?.state === 'failed'
+    return isRolledBack && isRecent(before.endedAt, nowMs) ? failure(view, before, last) : []
+  })
+}
+
+/** The problem of a failed release. It has the failed service's key, so it is hidden if that service has a problem of its own. */
+function failure(view: StoreView, failed: Release, rollback: Release | undefined): ProblemJson {
+  const { stack, number, steps, reason, endedAt } = withShownReasons(wholeView(view), VIEWER, failed)
+  const step = steps.find(({ state }) => state === 'failed')
+  return {
+    Key: step ? serviceKey(step.service) : `stack/${stack}`,
+    Object: { Type: 'stack', ID: stack, Name: stack },
+    Stack: stack,
+    Kind: 'release-failed',
+    Severity: 'warning',
+    Summary: `release ${number} of stack ${stack} has failed${rollback ? ` and was taken back to ${rollback.restores}` : ''}`,
+    Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
+    Advice: `Correct the stack and deploy it again${rollback ? '' : ', or roll it back'}.`,
+    Command: command('stack', 'inspect', stack, String(number)),
+    Since: endedAt,
+  }
 }

@@ -1,17 +1,17 @@
 // Decides whether a caller who is not an admin may make a change. It checks the object that would be stored, so the kind of request does
 // not matter. Pure.
 
+import { isDeepStrictEqual } from 'node:util'
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Config, Network, Release, Revision, Secret, Service, StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
-import { type Action, type Rights, sees } from '../../api/rbac/rights.ts'
+import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
-import { authorizeHistory } from './authorize-history.ts'
 import { requireAction } from './require-action.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkViolations, payloadViolations } from './rules/object-rules.ts'
@@ -209,4 +209,71 @@ function ofStackKind(object: StoreObject): StackObject {
 
 function forAdmins(kind: string): CodedError {
   return new CodedError('FORBIDDEN', `only an admin may change a ${kind}`, { details: { rule: 'role' } })
+}
+
+// Writes to a stack's history. When the leader applies a step, it checks the service again with the rights of the user who requested the
+// release. So these rules mainly ensure that nobody stores a release in another user's name.
+
+/**
+ * @param view the whole store
+ * @param object the new object; for a removal, the stored one
+ * @throws {CodedError} FORBIDDEN
+ */
+function authorizeHistory(
+  view: StoreView,
+  asker: Asker,
+  change: 'create' | 'update' | 'remove',
+  object: Release | Revision,
+): void {
+  const { caller, rights } = asker
+  const action: Action = change === 'remove' || (change === 'create' && isDeployment(object)) ? 'deploy' : 'operate'
+  requireAction(caller, rights, action)
+  if (!sees(rights, object.stack)) {
+    const advice = `Your stacks: ${rights.stacks?.join(', ') || 'none'}`
+    const stack = { kind: 'stack', spec: { Name: object.stack } }
+    throw forbidden(stack, { rule: 'stack', does: 'is none of your stacks', advice })
+  }
+  const isAllowed =
+    object.kind === 'revision'
+      ? change === 'create' && mayAddRevision(view, asker, object)
+      : change === 'remove' || (change === 'create' ? mayAddRelease(view, asker, object) : onlyOvertakes(view, object))
+  if (!isAllowed)
+    throw new CodedError('FORBIDDEN', `only the leader may ${change} such a ${object.kind}`, {
+      details: { rule: 'role' },
+    })
+}
+
+function isDeployment(object: Release | Revision): boolean {
+  return object.kind === 'release' && (object.cause === 'deploy' || object.cause === 'restore')
+}
+
+/** A deployer may store any spec of the stack as a revision. An operator may only record a spec that a service already has. */
+function mayAddRevision(view: StoreView, { rights }: Asker, { stack, spec }: Revision): boolean {
+  if (stackIn(spec) !== stack) return false
+  return may(rights, 'deploy') || isDeepStrictEqual(view.byName('service', spec.Name ?? '')?.spec, spec)
+}
+
+function mayAddRelease(view: StoreView, { caller, rights }: Asker, release: Release): boolean {
+  const { stack, cause, asker, steps, revisionIds, rollsBackOnFailure } = release
+  // All revisions must belong to this stack. One that the store does not have yet is created and checked in the same transaction.
+  if (revisionIds.some((id) => (view.get('revision', id)?.stack ?? stack) !== stack)) return false
+  switch (cause) {
+    case 'deploy':
+    case 'rollback':
+    case 'restore':
+      return asker !== undefined && isDeepStrictEqual(asker.caller, caller) && covers(rights, asker.rights)
+    case 'change':
+    case 'scale':
+    case 'found':
+      // A release without a requesting user would be applied with admin rights, so it must have no steps left to apply.
+      return asker === undefined && !rollsBackOnFailure && steps.every(({ state }) => state !== 'waiting')
+    case 'take-back':
+      return false
+  }
+}
+
+function onlyOvertakes(view: StoreView, next: Release): boolean {
+  const stored = view.get('release', next.id)
+  const { reason, endedAt } = next
+  return stored?.state === 'running' && isDeepStrictEqual(next, { ...stored, state: 'overtaken', reason, endedAt })
 }

@@ -1,4 +1,5 @@
-// Authorizes all steps of a deployment before the first is applied, so that a stack that breaks a rule changes nothing.
+// Applies a caller's rights to the plan of a deployment. All steps are authorized before the first is applied, so that a stack that breaks
+// a rule changes nothing.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
@@ -9,9 +10,9 @@ import { payloadLabels, withKept, withReferences } from '../../planner/plan-stac
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { type Asker, authorizeRemoval, authorizeWanted, type Wanted } from './authorize-change.ts'
-import { withHiddenValues } from './hidden-values.ts'
+import { HIDDEN, withHiddenValues } from './hidden-values.ts'
 import { isAllowable } from './rules/violation.ts'
-import { wholeView } from './scoped-view.ts'
+import { readingView, wholeView } from './scoped-view.ts'
 
 /**
  * @param view what the caller sees, so that a hidden object counts as one that does not exist yet
@@ -91,4 +92,27 @@ function resolvedSpec(view: StoreView, { Spec, Secrets, Configs }: WantedService
     return { ...attachment, Target: findOptional(view, 'network', Target)?.id ?? (isOfNode ? Target : '') }
   })
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } }
+}
+
+export function shownActions(view: StoreView, actions: readonly PlannedAction[]): readonly PlannedAction[] {
+  const [whole, reading] = [wholeView(view), readingView(view)]
+  if (reading === whole) return actions
+  return actions.map((action) => {
+    const { Kind, ID = '', Changes } = action
+    if (Changes.length === 0) return action
+    const hidden = textsIn(whole.get(Kind, ID)?.spec)
+    for (const text of textsIn(reading.get(Kind, ID)?.spec)) hidden.delete(text)
+    const shown = (before: unknown): unknown =>
+      JSON.parse(JSON.stringify(before, (_, value: unknown) => (hidden.has(value) ? HIDDEN : value)))
+    return {
+      ...action,
+      Changes: Changes.map((one) => (one.Before === undefined ? one : { ...one, Before: shown(one.Before) })),
+    }
+  })
+}
+
+function textsIn(value: unknown, texts = new Set<unknown>()): Set<unknown> {
+  if (typeof value === 'string') texts.add(value)
+  else if (typeof value === 'object' && value !== null) for (const inner of Object.values(value)) textsIn(inner, texts)
+  return texts
 }

@@ -19,11 +19,9 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from '../store/types.ts'
-import { redactNames } from './redact-names.ts'
 import { redacted } from './redacted.ts'
 import { isVisible, seesClaim } from './scope.ts'
-import { withShownReasons } from './shown-release.ts'
-import { withoutValues } from './shown-texts.ts'
+import { redactNames, withoutValues, withShownReasons } from './shown-texts.ts'
 
 /** For requests that read. Its objects are redacted copies, which must never be stored. An admin gets the store itself. */
 export function scopedView(view: StoreView, rights: Rights): StoreView {

@@ -1,7 +1,7 @@
 // Sets the wall clocks of a simulated cluster wrong, and right again. Certificates have no dates here, so connections are not affected.
 
 import type { SeededRandom } from '../../../src/lib/random.ts'
-import { clockProblems } from '../../../src/manager/problems/clocks.ts'
+import { clockProblems } from '../../../src/manager/problems/node-faults.ts'
 import { isOlder } from '../../../src/manager/tasks/slots.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { Observer, SimulatedCluster } from '../cluster/simulated-cluster.ts'

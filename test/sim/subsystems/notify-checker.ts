@@ -1,6 +1,6 @@
 // What a webhook's receiver may expect, checked only against the messages that arrive and when each problem really was there.
 
-import type { AlertmanagerBody } from '../../../src/manager/notify/alertmanager-body.ts'
+import type { AlertmanagerBody } from '../../../src/manager/notify/channel-request.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

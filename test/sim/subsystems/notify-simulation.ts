@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import type { ProblemJson } from '../../../src/api/observe/problems.ts'
 import { muteChannel } from '../../../src/manager/control/cluster/channels.ts'
-import type { AlertmanagerBody } from '../../../src/manager/notify/alertmanager-body.ts'
+import type { AlertmanagerBody } from '../../../src/manager/notify/channel-request.ts'
 import type { SendResult } from '../../../src/manager/notify/sender.ts'
 import { ANSWER_MS, type Attempt, DELIVERED, NotifiedCluster } from './notified-cluster.ts'
 import { CALM_MS, NotifyChecker, NotifyViolation, type Spell } from './notify-checker.ts'

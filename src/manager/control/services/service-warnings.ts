@@ -2,13 +2,18 @@
 
 import { powerfulLabel } from '../../../api/container-labels.ts'
 import { type DataMount, writtenMounts } from '../../../api/data-mounts.ts'
+import type { Node } from '../../../api/objects.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
 import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'
+import type { StoreView } from '../../store/types.ts'
+import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 import { replicas, updateSettings } from '../../tasks/service-settings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */
@@ -126,4 +131,28 @@ function monitorWarning(
       `(${horizonMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
       `to stop the ${what}; --${what}-monitor ${horizonMs / 1e3}s would see it`,
   ]
+}
+
+const START_INTERVAL_SINCE = 25
+const MAX_NAMES = 3
+
+export function engineWarnings(view: StoreView, { Name, TaskTemplate: task }: ServiceSpec): readonly string[] {
+  const { StartInterval, Test } = task?.ContainerSpec?.Healthcheck ?? {}
+  if (!StartInterval || Test?.[0] === 'NONE') return []
+  const names = view
+    .list('node')
+    .filter(
+      (node) => isOlderThan(node, START_INTERVAL_SINCE) && nodeMeetsExpressions(node, task?.Placement?.Constraints),
+    )
+    .map(({ id, description }) => description.Hostname || id)
+    .sort(compareText)
+  if (names.length === 0) return []
+  return [
+    `start_interval (--health-start-interval) of ${Name} needs Docker Engine ${START_INTERVAL_SINCE}, so it has no effect on ${someOf(names, MAX_NAMES)}: the first health check there comes after a whole interval`,
+  ]
+}
+
+/** false for a version without a number, such as "dev" */
+function isOlderThan({ description }: Node, major: number): boolean {
+  return Number.parseInt(description.Engine?.EngineVersion ?? '', 10) < major
 }

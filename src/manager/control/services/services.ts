@@ -37,9 +37,8 @@ import { loginAfterRollback } from '../../tasks/next-login.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
-import { engineWarnings } from './engine-warnings.ts'
 import { randomName } from './random-name.ts'
-import { serviceWarnings } from './service-warnings.ts'
+import { engineWarnings, serviceWarnings } from './service-warnings.ts'
 
 /**
  * @param registryAuth the X-Registry-Auth header, or ''

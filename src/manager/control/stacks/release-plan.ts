@@ -22,8 +22,7 @@ import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { checkPreStart } from './pre-start-checks.ts'
-import { naming } from './release-checks.ts'
+import { checkPreStart, naming } from './release-checks.ts'
 
 /**
  * Adds to the plan what the release will do: which services wait for others, run again, or run `pre_start` steps.

@@ -8,14 +8,19 @@ import { causeLine } from '../../../api/observe/task-cause.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
-import { errorOf, lastFailure } from '../../diagnosis/why-failure.ts'
-import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
-import { awaitsNode, placementOf, placementSummary } from '../../diagnosis/why-placement.ts'
-import { roomHolders } from '../../diagnosis/why-room.ts'
+import {
+  errorOf,
+  lastFailure,
+  newestEvents,
+  newestTasks,
+  slotName,
+  taskEvents,
+  type WhyOptions,
+} from '../../diagnosis/why-history.ts'
+import { awaitsNode, placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
 import { restText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
-import { loopText } from '../../problems/failure-text.ts'
-import { type EvaluatedSlot, isLoop, slotConditions } from '../../problems/slot-conditions.ts'
+import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'
 import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { shouldRestart } from '../../tasks/restart-policy.ts'

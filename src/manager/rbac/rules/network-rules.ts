@@ -1,14 +1,17 @@
-// Which networks a deployer's service may join, and which DNS names it may have on networks that it shares with other stacks.
+// Which networks a deployer's service may join, which DNS names it may have on networks that it shares with other stacks, and which ports
+// it may publish.
 
 import { isNodeLocal } from '../../../api/node-local-network.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
-import type { NetworkAttachmentConfig, ServiceSpec } from '../../../api/spec.ts'
+import { addressesOfPort } from '../../../api/publish-addresses.ts'
+import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { staticAddresses } from '../../../api/static-addresses.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
+import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
 import { findOptional } from '../../store/lookup.ts'
+import { allowsPorts } from '../exceptions.ts'
 import { ANY, type Fields, only } from './check-fields.ts'
-import { namePattern } from './name-pattern.ts'
-import { ownsName, stackIn } from './stack-names.ts'
+import { namePattern, ownsName, stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
 export const ATTACHMENT: Fields<NetworkAttachmentConfig> = {
@@ -113,4 +116,26 @@ function namesOn({ Name, TaskTemplate }: ServiceSpec, { Aliases = [] }: NetworkA
 
 function attachmentsOf({ TaskTemplate }: ServiceSpec): readonly NetworkAttachmentConfig[] {
   return TaskTemplate?.Networks ?? []
+}
+
+export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
+  // With the mode and addresses in `detail`, changing them is a new violation. So a deployer cannot widen a port that an admin has
+  // published only on 127.0.0.1.
+  return (EndpointSpec?.Ports ?? []).flatMap((port) =>
+    numberViolations(port, scope).map((violation) => ({
+      ...violation,
+      detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port)],
+    })),
+  )
+}
+
+function numberViolations(port: PortConfig, { view, stack, exceptions }: Scope): readonly Violation[] {
+  const { Protocol = 'tcp', PublishedPort, TargetPort } = port
+  const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
+  const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
+  const does = PublishedPort ? `publishes the port ${numbers}` : `publishes its port ${TargetPort} on any free port`
+  if (PublishedPort && view.servicesWithPort(Protocol, PublishedPort).some(({ spec }) => stackIn(spec) !== stack))
+    return [{ rule: 'port', does: `${does}, which is in use outside its stack` }]
+  if (allowsPorts(exceptions, { protocol: Protocol, first, last })) return []
+  return [{ rule: 'port', does, flag: `--port ${numbers}` }]
 }

@@ -15,7 +15,6 @@ import { middlewareFinder } from '../../http/service-routes.ts'
 import { allowsHost } from '../exceptions.ts'
 import { isNeighbour } from './network-rules.ts'
 import { ownsName, stackIn } from './stack-names.ts'
-import { traefikNameViolations } from './traefik-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
 /** Matches Traefik labels that a deployer may not set: those for other protocols, and those that send requests to an arbitrary URL. */
@@ -222,4 +221,49 @@ function impostorViolations(spec: ServiceSpec, { services, routes }: Outside): r
   if (!isImpostor) return []
   const detail = [spec.TaskTemplate?.Networks, [...sectionsOf(spec.Labels, 'services').keys()]]
   return [{ rule: 'route', does: 'has a name by which a route outside its stack asks another service', detail }]
+}
+
+// In a real Traefik, all stacks share one namespace. Traefik merges services with the same name, and drops conflicting routers.
+
+const SECTION = /^traefik\.(http|tcp|udp)\.(router|service)s\.([^.]+)\.(.*)$/
+const NAMES_SERVICE = /(^|\.)(service|fallback|(services|mirrors)\[\d+\]\.name)$/
+/** Matches services of other providers, such as `api@internal`, the dashboard with all routes. `noop@internal` is harmless. */
+const OF_OTHER_PROVIDER = / service (?!noop@internal$).*@/
+
+function traefikNameViolations(spec: ServiceSpec, outside: readonly Service[], { stack }: Scope): readonly Violation[] {
+  const labels = traefikLabels(spec)
+  if (labels.length === 0) return []
+  const taken = new Set(outside.flatMap((service) => namesOf(service.spec)))
+  const advice = `Use a name that begins with ${stack}-`
+  return namesOf(spec).flatMap((name): readonly Violation[] => {
+    if (OF_OTHER_PROVIDER.test(name)) return [{ rule: 'route', does: `names Traefik's ${name}, which is of no stack` }]
+    if (!taken.has(name)) return []
+    return [{ rule: 'route', does: `names Traefik's ${name}, which is in use outside its stack`, advice }]
+  })
+}
+
+/** The routers and services that the labels define or refer to, such as "http router shop". */
+function namesOf(spec: ServiceSpec): readonly string[] {
+  const sections = traefikLabels(spec).flatMap(([label, value]) => {
+    const [, protocol, kind, name, field = ''] = SECTION.exec(label) ?? []
+    return protocol ? [{ protocol, kind, name, field, value }] : []
+  })
+  const defined = sections.map(({ protocol, kind, name }) => `${protocol} ${kind} ${name}`)
+  // Traefik names a missing router or service after the Swarm service.
+  const fallback = (spec.Name?.toLowerCase().match(/[a-z0-9]+/g) ?? []).join('-')
+  const defaults = [...new Set(['http', ...sections.map(({ protocol }) => protocol)])]
+    .flatMap((protocol) => [`${protocol} router `, `${protocol} service `])
+    .filter((prefix) => !defined.some((name) => name.startsWith(prefix)))
+    .map((prefix) => `${prefix}${fallback}`)
+  const referred = sections
+    .filter(({ field }) => NAMES_SERVICE.test(field))
+    .map(({ protocol, value }) => `${protocol} service ${value.replace(/@(docker|swarm)$/, '')}`)
+  return [...new Set([...defined, ...defaults, ...referred])]
+}
+
+function traefikLabels({ Labels, TaskTemplate }: ServiceSpec): readonly (readonly [string, string])[] {
+  return [Labels, TaskTemplate?.ContainerSpec?.Labels]
+    .flatMap((labels) => Object.entries(labels ?? {}))
+    .map(([label, value]) => [label.trim().toLowerCase(), value.trim().toLowerCase()] as const)
+    .filter(([label]) => label.startsWith('traefik.'))
 }

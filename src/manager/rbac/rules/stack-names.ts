@@ -1,6 +1,7 @@
-// Decides which stack owns a name. `a_b_c` may be `b_c` in stack `a` or `c` in stack `a_b`: the longest known stack name wins.
+// Decides which stack owns a name, even if the name contains a template. `a_b_c` may be `b_c` in stack `a` or `c` in stack `a_b`: the
+// longest known stack name wins.
 
-import type { Annotations } from '../../../api/spec.ts'
+import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { Scope, Violation } from './violation.ts'
@@ -49,4 +50,40 @@ function knownStacks(view: StoreView): readonly string[] {
   const stacks = [...new Set([...labelled, ...named])]
   known.set(view, { index: view.index, stacks })
   return stacks
+}
+
+export interface NamePattern {
+  /** what every expansion begins with */
+  readonly prefix: string
+  /** what every expansion ends with */
+  readonly suffix: string
+  /** true: `prefix` is the only expansion */
+  readonly isFixed: boolean
+  /** Whether the template can expand to `name`. Like `overlaps`, it may return true when it is unsure. */
+  matches(name: string): boolean
+  overlaps(other: NamePattern): boolean
+}
+
+const SERVICE_NAME = /\{\{ *\.Service\.Name *\}\}/g
+const TASK_NAME = /\{\{ *\.Task\.Name *\}\}/g
+const VARYING = /\{\{ *\.(?:Task\.(?:Slot|ID)|Node\.(?:ID|Hostname)|Service\.ID) *\}\}/
+
+/** The pattern of all names that the template `text` can expand to; undefined if it could expand to any name. */
+export function namePattern(text: string, { Name = '' }: ServiceSpec): NamePattern | undefined {
+  const parts = text
+    .replace(SERVICE_NAME, () => Name)
+    .replace(TASK_NAME, () => `${Name}.{{.Task.ID}}`)
+    .split(VARYING)
+  if (parts.some((part) => part.includes('{{'))) return undefined
+  const [prefix = '', suffix = '', isFixed] = [parts[0], parts.at(-1), parts.length === 1]
+  const matches = (name: string): boolean =>
+    isFixed ? name === prefix : name.length > prefix.length && name.startsWith(prefix) && name.endsWith(suffix)
+  const overlaps = (other: NamePattern): boolean => {
+    if (other.isFixed) return matches(other.prefix)
+    if (isFixed) return other.matches(prefix)
+    const beginsAlike = prefix.startsWith(other.prefix) || other.prefix.startsWith(prefix)
+    // A pattern with an empty prefix would match every name.
+    return other.prefix !== '' && beginsAlike && (suffix.endsWith(other.suffix) || other.suffix.endsWith(suffix))
+  }
+  return { prefix, suffix, isFixed, matches, overlaps }
 }
