@@ -62,9 +62,12 @@ export interface AuditLine extends AuditRecord {
 /** A record as the store keeps it. Every write creates a record, and a string is cheaper to decode, hash and keep than an object. */
 export interface StoredRecord {
   readonly user: string
-  /** Records with the same user and topic share a quota in the log; see manager/audit/surplus.ts. */
+  /**
+   * `refusal`, `read`, or the request's action. Records with the same user and topic share a quota in the log; see
+   * manager/audit/surplus.ts.
+   */
   readonly topic: string
-  /** an AuditRecord, in printable ASCII */
+  /** an AuditRecord as JSON, in printable ASCII */
   readonly json: string
 }
 
@@ -77,7 +80,7 @@ export const MAX_RECORD_BYTES = 3_000
 /** the user name for a client whose certificate does not authenticate it */
 export const UNKNOWN_USER = 'unknown:client'
 
-/** `ci`, `service:traefik` or `machine:local`. The names of users have no colon. */
+/** How a record names its caller: `ci`, `service:traefik` or `machine:local`. The names of users have no colon. */
 export function userName({ kind, name }: Identity): string {
   return kind === 'user' ? name : `${kind}:${name}`
 }
@@ -91,7 +94,7 @@ export function isRollback({ Request, Release }: Pick<AuditRecord, 'Request' | '
   return Release ? Release.Cause === 'rollback' || Release.Cause === 'take-back' : Request.includes('rollback=previous')
 }
 
-/** `Image` for `TaskTemplate.ContainerSpec.Image` */
+/** Shortens a field's path for display: `Image` for `TaskTemplate.ContainerSpec.Image`. */
 export function shortPath(path: string): string {
   return path.replace(/^TaskTemplate\.(?:ContainerSpec\.)?|^Mode\.Replicated\./, '')
 }

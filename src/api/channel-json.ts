@@ -29,9 +29,9 @@ export interface ChannelJson {
   readonly ID: string
   readonly CreatedAt: string
   readonly Spec: Required<Omit<ChannelSpecJson, 'Address'>>
-  /** number of the channel's problems for which it has not yet got a "resolved" message */
+  /** the number of problems for which the channel has not yet got a "resolved" message */
   readonly Open: number
-  /** RFC 3339; empty unless the channel is muted */
+  /** when the mute ends (RFC 3339); empty unless the channel is muted */
   readonly MutedUntil: string
   /** `At`: when the last message was delivered, or when the current series of failures or of heartbeats began. */
   readonly Outcome?: { readonly At: string; readonly Error: string }
@@ -39,7 +39,7 @@ export interface ChannelJson {
 
 /** The answer of `test`. */
 export interface TestJson {
-  /** empty if the receiver has accepted the message */
+  /** why the test failed; empty if the receiver has accepted the message */
   readonly Error: string
 }
 

@@ -7,6 +7,6 @@ export const CLONE_REPORT_MS = 10_000
 export interface CloneRecord {
   /** the IP address of the clone */
   readonly address: string
-  /** RFC 3339 */
+  /** when the leader detected the clone (RFC 3339) */
   readonly since: string
 }

@@ -63,7 +63,8 @@ export interface BackupSettings {
 export function backupSettings(spec: SwarmSpec | undefined): BackupSettings | undefined {
   const labels = spec?.Labels
   const everyMs = settingValue(CLUSTER.backupEvery, labels)
-  // These values are not validated here, so that an invalid value makes the backup fail with an error instead of being skipped.
+  // The folder and the recipient are read without validation, so that an invalid value makes the backup fail with an error instead of being
+  // skipped.
   const folder = labels?.[CLUSTER.backupTo.label]
   const recipient = labels?.[CLUSTER.backupRecipient.label]
   if (everyMs === 'off' || !folder || !recipient) return undefined

@@ -71,7 +71,7 @@ export interface OverlayEndpoint {
   readonly addresses: readonly string[]
   readonly serviceId: string
   readonly serviceName: string
-  /** 0 for global services */
+  /** the number of the task's slot; 0 for global services */
   readonly slot: number
   /** name of the container, which other containers on the network can resolve */
   readonly name: string
@@ -85,10 +85,7 @@ export interface OverlayEndpoint {
   readonly serving: boolean
   /** true: the task is starting and not yet `serving`; undefined in records from older managers */
   readonly starting?: boolean
-  /**
-   * true: the container's node is down, so other nodes close existing connections to the container. undefined: the node
-   * is up.
-   */
+  /** true: the container's node is down, so other nodes close their connections to the container. undefined: the node is up. */
   readonly lost?: boolean
   /**
    * true: swarmd has stopped on the container's node, which may be shutting down, or that node is silent. New connections then prefer other
@@ -179,7 +176,7 @@ export function dataPlaneKey(record: DataPlaneRecord): DataPlaneKey {
   }
 }
 
-/** One report contains at most this many routes, and at most this many problems. Managers refuse larger reports. */
+/** A DataPlaneReport contains at most this many routes, and at most this many problems. Managers refuse larger reports. */
 export const MAX_REPORTED = 1_000
 
 /** A worker's report on its node's data plane, stored in Node.dataPath. */
@@ -207,10 +204,7 @@ export interface DataPlaneReport {
   readonly brokenPaths?: readonly BrokenPath[]
   /** the node's IPv6 support; undefined if the machine has no IPv6 address, or runs an older version */
   readonly ipv6?: Ipv6Support
-  /**
-   * What does not work on this node, for example because another program uses a published port or the kernel lacks a
-   * feature.
-   */
+  /** What does not work on this node, for example because another program uses a published port or the kernel lacks a feature. */
   readonly problems: readonly DataPlaneProblem[]
 }
 
@@ -239,10 +233,7 @@ export function needsAllPeers({ port, takesSparsePeers }: DataPlaneReport): bool
 /** Problem code: the host has lost an address at which other nodes reach it, and the node could not switch to another address. */
 export const ADDRESS_GONE = 'ADDRESS_GONE'
 
-/**
- * Problem code: the node does not open a port, because the port is published only on addresses that the node does not
- * have.
- */
+/** Problem code: the node does not open a port, because it has none of the addresses on which the port is published. */
 export const ADDRESS_NOT_HERE = 'ADDRESS_NOT_HERE'
 
 /** Problem code: a chain of the host's own nftables drops what the host should forward for the data plane. */

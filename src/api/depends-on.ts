@@ -21,7 +21,7 @@ export interface Dependency {
 const DEPENDENCY = /^([a-zA-Z0-9][a-zA-Z0-9_.-]*):(started|healthy|completed)$/
 export const MAX_DEPENDENCIES = 100
 
-/** undefined if the value is invalid */
+/** Parses the value of DEPENDS_ON_LABEL; undefined if it is invalid. */
 export function parseDependencies(value: string): readonly Dependency[] | undefined {
   const found = value.split(',').map((part): Dependency | undefined => {
     const match = DEPENDENCY.exec(part.trim())

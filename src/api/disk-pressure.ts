@@ -6,7 +6,7 @@
 export interface DiskPressure {
   /** a folder on the file system: the data folder of the Docker Engine, or of swarmd */
   readonly Path: string
-  /** approximate, because the node reports the value again only after a large change */
+  /** the free space; approximate, because the node reports it again only after a large change */
   readonly FreeBytes: number
   readonly SizeBytes: number
   /** true on a manager with too little space for the Raft log: it refuses requests that make the store grow */

@@ -1,7 +1,7 @@
-// The messages between a worker and a manager on a `/session` connection. Every frame is
-// encode([DISPATCHER_PROTOCOL_VERSION, message]), with `encode` from src/lib/encoding/codec.ts. The worker connects and sends
-// `hello`, then `status` and `heartbeat`. The manager answers with `welcome` or `redirect`. After `welcome`, the
-// manager sends a complete set of `assignments`, less what the worker has already (resumption.ts), and later only changes.
+// The messages between a worker and a manager on a `/session` connection. Every frame is encode([DISPATCHER_PROTOCOL_VERSION, message]),
+// with `encode` from src/lib/encoding/codec.ts. The worker connects and sends `hello`, then `status` and `heartbeat`. The manager answers
+// with `welcome` or `redirect`. After `welcome`, the manager sends a complete set of `assignments`, without those that the worker already
+// has (resumption.ts), and later only changes.
 
 import type { CleanUpSettings, KeptLogSettings, TaskSocketKind } from './cluster-settings.ts'
 import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
@@ -75,7 +75,7 @@ export interface AssignedKey {
 
 /** A request to attach a plain container (`docker run --network`) to an attachable network. */
 export interface AttachmentRequest {
-  /** id or name */
+  /** the network's id or name */
   readonly network: string
   /** name of the container, which other containers can resolve */
   readonly containerName: string
@@ -144,7 +144,7 @@ export type WorkerMessage =
       readonly awaitsWithdrawals?: boolean
       /** Whether the worker understands data plane records in the compact encoding of record-rows.ts. */
       readonly takesRows?: boolean
-      /** what the worker has from its previous session, so that it need not be sent again; older workers cannot resume, and omit this */
+      /** digests of the assignments that the worker still has, so that the leader need not send them again; older workers omit this */
       readonly holdings?: Holdings
       /**
        * Whether the manager may answer heartbeats before it sends the assignments. A worker never sets this if it has a fenced task, which
@@ -256,8 +256,8 @@ export type ManagerMessage =
        */
       readonly more: boolean
       /**
-       * true: the manager waits for nothing, so the worker need not answer with `applied` or `programmed`. The next
-       * message without `quiet` asks for these answers, even if it is empty.
+       * true: the manager does not wait for these assignments to take effect, so the worker need not answer with `applied` or `programmed`.
+       * The next message without `quiet` asks for these answers, even if it is empty.
        */
       readonly quiet?: boolean
       /** number of this `assignments` message in the session, counted from 1 */

@@ -16,7 +16,7 @@ export function lacksEngine({ EngineOutage, EngineProblem }: NodeDescription): b
   return EngineOutage !== undefined || EngineProblem !== undefined
 }
 
-/** Whether tasks that count as running may be about to end, or may have ended without an older worker noticing. */
+/** Whether the node's running tasks may be about to end. With an older worker, they may also have ended unnoticed. */
 export function mayLoseContainers({ EngineOutage, EngineProblem }: NodeDescription): boolean {
   return EngineOutage === undefined ? EngineProblem !== undefined : EngineOutage === 'containers-stop'
 }

@@ -4,9 +4,11 @@
 import { CodedError } from '../lib/errors.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
-/** The level from which each feature exists. Released versions have the levels 4, 5 and 11, so no node or cluster is between these. */
+/**
+ * The level from which each feature exists. Released versions have the levels 4, 5 and 11, so no node or cluster has a level from 6 to 10.
+ */
 export const LEVELS = {
-  /** what every version understands */
+  /** the features that every version has */
   basics: 1,
   /** workers get the records of the data plane */
   dataPlane: 2,
@@ -14,7 +16,7 @@ export const LEVELS = {
   security: 3,
   /** Addresses of published ports and static addresses. An older worker would open the port on all addresses. */
   publishAddresses: 4,
-  /** workers get a secret of a driver once for each task */
+  /** a secret from a secret driver is sent to workers separately for each task */
   driverSecrets: 4,
   /** the store has records of volumes */
   volumes: 5,

@@ -5,7 +5,9 @@ const KIB = 1024
 const MIB = 1024 * KIB
 
 export const LIMITS = {
-  /** About three times the largest valid body: a config of 1000 KiB, which base64 makes a third larger. */
+  /**
+   * The body of an API request. This is about three times the largest valid one: a config of 1000 KiB, which base64 makes a third larger.
+   */
   requestBytes: 4 * MIB,
   requestValues: 500_000,
   requestCollections: 100_000,
@@ -13,7 +15,7 @@ export const LIMITS = {
   /** Nesting depth of JSON, of YAML, of `${A:-${B}}` and of `extends`. */
   nesting: 100,
   /**
-   * A transaction has at most 1 MiB. An update writes the old and the new spec in one transaction, and a restart writes
+   * A service's spec. A transaction has at most 1 MiB. An update writes the old and the new spec in one transaction, and a restart writes
    * two tasks with the spec. So a spec may have a little less than half of that size.
    */
   specBytes: 480 * KIB,
@@ -41,9 +43,7 @@ export const LIMITS = {
   releaseServices: 2_000,
   /** Networks, secrets and configs that one deployment may remove. The next deployment continues with the rest. */
   cleanedObjects: 500,
-  /**
-   * Digests in a worker's `hello` (resumption.ts), of which there is one per network. The leader resends the records of further networks.
-   */
+  /** Digests in a worker's `hello` (resumption.ts), one per network. For networks beyond this limit, the leader sends the records again. */
   resumedSections: 10_000,
   /** Steps per kind of hook in one service. */
   hookSteps: 20,
@@ -66,7 +66,10 @@ export const LIMITS = {
   /** Entries in the history of one job. */
   jobRuns: 20,
   jobRunsWithLogs: 3,
-  /** The length of a `--grep` pattern, and its steps with all repetitions expanded. Both bound the work per character of a log. */
+  /**
+   * The length of a `--grep` pattern, and the size of its compiled program, with all repetitions expanded. Both limits bound the work per
+   * character of a log.
+   */
   grepCharacters: 500,
   grepSteps: 200,
   /** The lines of one task that `--grep` with `--tail` holds in memory. */
@@ -102,7 +105,9 @@ export const LIMITS = {
   registrySeconds: 20,
   /** Open requests of one non-admin user at one manager. A dashboard opens a stream or two for each container. */
   userRequests: 2_000,
-  /** Twice `userRequests`, so that a user over that limit can still connect and receive the refusal. */
+  /**
+   * Connections of one non-admin user. This is twice `userRequests`, so that a user over that limit can still connect and get the refusal.
+   */
   userConnections: 4_000,
   channels: 20,
   channelAddressCharacters: 2_000,

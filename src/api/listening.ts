@@ -19,7 +19,7 @@ export function mayBeRandom(port: number): boolean {
   return port >= 32_768 && port <= 60_999
 }
 
-/** "port 80", "ports 80, 443" */
+/** Formats a list of ports: "port 80", "ports 80, 443". */
 export function portsText(ports: readonly number[]): string {
   return `${ports.length === 1 ? 'port' : 'ports'} ${ports.join(', ')}`
 }

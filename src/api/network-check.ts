@@ -28,7 +28,7 @@ export interface ProbeResult {
    * a container to a container on the other node, or from node to node on the ingress network.
    */
   readonly kind: 'host' | 'control' | 'network'
-  /** only for `network`; otherwise empty */
+  /** the tested network; empty unless `kind` is `network` */
   readonly networkId: string
   /** id of the tested node */
   readonly to: string
@@ -37,7 +37,7 @@ export interface ProbeResult {
   readonly state: ProbeState
   readonly sent: number
   readonly answered: number
-  /** median in milliseconds; 0 without an answer */
+  /** the median round-trip time in milliseconds; 0 without an answer */
   readonly roundTripMs: number
   /** size of the packets that tested the MTU; 0 if the MTU was not tested */
   readonly mtu: number

@@ -12,7 +12,7 @@ export const IPV6_PREFIX_LABEL = 'io.swarmctl.ipv6-prefix'
 export interface NodeRanges {
   /** The node subnet. Its first half is for containers that only need outgoing connections, its second half for WireGuard. */
   readonly subnet: string
-  /** Published ports lead to this address on each host. Further nodes on one host take the next addresses. */
+  /** The address to which each host redirects published ports. Further nodes on the same host take the following addresses. */
   readonly entryAddress: string
   /** The subnet for the virtual network links between a host and its data planes. Each such link gets a /30 of it. */
   readonly linkSubnet: string

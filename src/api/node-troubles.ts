@@ -9,14 +9,14 @@ export interface FailingRoute {
   readonly Status: number
   /** percentage of recent requests that failed; approximate, because the node reports it again only after a large change */
   readonly Percent: number
-  /** RFC 3339 */
+  /** when the route began to fail (RFC 3339) */
   readonly Since: string
 }
 
 export interface MemoryShortage {
-  /** RFC 3339 */
+  /** when the shortage began (RFC 3339) */
   readonly Since: string
-  /** false: nothing was killed yet, but programs spend their time waiting for memory */
+  /** whether the kernel has killed a process; if false, programs only spend their time waiting for memory */
   readonly HasKilled: boolean
 }
 

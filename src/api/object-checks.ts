@@ -92,10 +92,7 @@ const MAX_VNI = 2 ** 24 - 1
 const MIN_MTU = 68
 const MAX_MTU = 65_535
 
-/**
- * Checks the options of an overlay network, with libnetwork's error texts. Unlike libnetwork, it refuses unknown
- * options.
- */
+/** Checks the options of an overlay network, with libnetwork's error texts. Unlike libnetwork, it refuses unknown options. */
 function validateOverlayOptions(options: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(options)) {
     if (name === VXLAN_IDS_OPTION) {

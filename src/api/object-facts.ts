@@ -13,10 +13,7 @@ function isIngress(port: PortConfig): boolean {
   return (port.PublishMode ?? 'ingress') === 'ingress' && (port.PublishedPort ?? 0) > 0
 }
 
-/**
- * Returns the ports that the service publishes in ingress mode. Their numbers were chosen by the user or allocated
- * automatically.
- */
+/** The ports that the service publishes in ingress mode, whether the user or the allocator has chosen their numbers. */
 export function ingressPorts(service: Service): readonly { readonly protocol: string; readonly port: number }[] {
   const ports = [...(service.spec.EndpointSpec?.Ports ?? []), ...(service.endpoint?.ports ?? [])].filter(isIngress)
   const byKey = new Map(
@@ -47,7 +44,10 @@ export function isAttachment(task: Task): boolean {
   return task.spec.NetworkAttachmentSpec !== undefined
 }
 
-/** The attachment of a stopped container stays in the state `running`, because states never go back and the container may start again. */
+/**
+ * The status messages of an attachment. Only the message shows that its container has stopped: the state stays `running`, because states
+ * never go back and the container may start again.
+ */
 export const ATTACHMENT_MESSAGES = { runs: 'attached', stopped: 'container has stopped' } as const
 
 export function isStoppedAttachment(task: Task): boolean {
@@ -76,7 +76,7 @@ export function awaitsAddresses(task: Task): boolean {
   )
 }
 
-/** Whether the network's traffic is encrypted between nodes. */
+/** Whether the network's traffic between nodes is encrypted. */
 export function isEncrypted(network: Network | undefined): boolean {
   return network?.spec.DriverConfiguration?.Options?.[ENCRYPTED_OPTION] !== undefined
 }

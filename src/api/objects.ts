@@ -33,10 +33,7 @@ import type {
 import type { RequiredVolume, VolumeRecord } from './volumes/record.ts'
 
 export interface Meta {
-  /**
-   * Raft index of the entry that last changed the object: Docker's `Version.Index`. 0 in a proposal that is not applied
-   * yet.
-   */
+  /** Raft index of the entry that last changed the object (Docker's `Version.Index`); 0 in a proposal that is not applied yet */
   readonly version: number
   /** RFC 3339, from the clock of the manager that proposed the change */
   readonly createdAt: string
@@ -111,7 +108,7 @@ export interface Node extends Base {
     /** IP address at which other nodes reach the node */
     readonly address: string
   }
-  /** set while the node is a member of the consensus group */
+  /** the node's membership in the Raft group; undefined while it is no member */
   readonly manager:
     | {
         readonly raftId: string
@@ -141,8 +138,8 @@ export interface Node extends Base {
   /** How far the node's clock is ahead of the leader's clock; only set while the two clocks differ. */
   readonly clockAheadMs?: number
   /**
-   * Only set on a node that is down because its machine is shutting down. These tasks may still be writing to their mounts, so their
-   * successors must wait.
+   * The tasks that may still be writing to their mounts, so that their successors must wait. Only set on a node that is down because its
+   * machine is shutting down.
    */
   readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
@@ -155,21 +152,21 @@ export interface Node extends Base {
   /** The value that `Cluster.history.id` had when the node last reported its volumes. It shows whether it has reported since a restore. */
   readonly surveyedIn?: string
   /**
-   * Only set if the cluster rebalances onto nodes that join or return. While the node takes no tasks, the value is
-   * `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.
+   * Marks a node onto which the cluster will rebalance; only set if it does so for nodes that join or return. While the node takes no
+   * tasks, the value is `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.
    */
   readonly rebalanceDue?: string
   /** since when the node is drained (RFC 3339); undefined if an older manager has drained it */
   readonly drainedAt?: string
   /** the feature level of the node's swarmd, if it is below that of the leader with which the node has registered */
   readonly olderLevel?: number
-  /** set while another machine with this node's identity runs, and is refused */
+  /** another machine that runs with this node's identity, and that the leader refuses; undefined if there is none */
   readonly clone?: CloneRecord
 }
 
 export interface VirtualIp {
   readonly networkId: string
-  /** CIDR, as in Docker's API */
+  /** the address in CIDR notation, as in Docker's API */
   readonly address: string
 }
 
@@ -203,7 +200,7 @@ export interface Service extends Base {
   readonly previousRegistryAuth: string
   /** why managers cannot do what the spec requests, as text for users; undefined if there is no problem */
   readonly problem?: ServiceProblem
-  /** set while the service is a job with a schedule */
+  /** the state of the job's schedule; undefined unless the service is a scheduled job */
   readonly schedule?: ScheduleState
   /** the runs that the schedule or a user has started */
   readonly runs?: JobRuns
@@ -221,7 +218,7 @@ export interface Service extends Base {
   readonly httpRole?: HttpRole
   /** the last release that wrote the spec; a new leader uses it to tell which steps are already applied */
   readonly releaseId?: string
-  /** Set on a job that runs a `pre_start` step. Such a job is not part of its stack's releases. */
+  /** The `pre_start` step that this job runs; undefined for any other service. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
 }
 
@@ -268,7 +265,7 @@ export interface ServiceProblem {
   readonly source: string
   readonly code: string
   readonly message: string
-  /** RFC 3339 */
+  /** when the problem began (RFC 3339) */
   readonly since: string
 }
 
@@ -313,7 +310,7 @@ export interface NextImageReport {
 
 export interface TaskStatus {
   readonly state: TaskState
-  /** RFC 3339 */
+  /** the time of this status (RFC 3339) */
   readonly timestamp: string
   readonly message: string
   readonly error: string
@@ -322,7 +319,7 @@ export interface TaskStatus {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the image exposes; only back ends of the HTTP proxy report them */
   readonly exposedPorts?: readonly number[]
-  /** Details of the task's failure, from its worker. An older follower stores them unread; an older leader drops them from the report. */
+  /** Details of the task's failure, from its worker. An older follower stores this field without reading it; an older leader drops it. */
   readonly cause?: TaskCause
   /** Why the task is pending, as a structured form of `error`. Older leaders write only `error`. */
   readonly wait?: TaskWait
@@ -367,7 +364,7 @@ export interface Task extends Base {
    */
   readonly serviceName: string
   readonly serviceLabels: Labels
-  /** from 1 for replicated services, 0 for global ones */
+  /** the slot's number: from 1 for replicated services, 0 for global ones */
   readonly slot: number
   readonly nodeId: string
   readonly desiredState: TaskState
@@ -423,9 +420,9 @@ export interface Task extends Base {
   readonly sharesRoom?: true
   /** The nodes that had rejected the spec when the task was created (placement/rejections.ts). From feature level 12 on. */
   readonly rejections?: {
-    /** at most 32; the most recent rejection is last */
+    /** the ids of at most 32 nodes; the one that rejected most recently is last */
     readonly nodeIds: readonly string[]
-    /** how many times in a row a listed node has rejected the slot again */
+    /** how many of the slot's tasks in a row were rejected by a node that was already in `nodeIds` */
     readonly repeats: number
     /** Raft index at which a node last accepted the spec after rejecting it, or 0. Rejections before this index no longer count. */
     readonly since: number
@@ -452,7 +449,7 @@ export interface Task extends Base {
  * time the user asks.
  */
 export interface TaskPlacement {
-  /** RFC 3339 */
+  /** when the node was chosen (RFC 3339) */
   readonly at: string
   /** `nodes`: number of nodes that the scheduler considered; `fit`: number of those that could run the task */
   readonly nodes: number
@@ -477,7 +474,7 @@ export interface TaskOrigin {
   readonly rebalanceId?: string
   /** The predecessor's node is down, drained or removed. */
   readonly isAfterLostNode?: true
-  /** text for users; at most 200 characters */
+  /** why the task was created, as a text for users of at most 200 characters */
   readonly detail?: string
 }
 
@@ -534,7 +531,7 @@ export interface Certificate extends Base {
 
 export interface OrderFailure {
   readonly message: string
-  /** failures in a row */
+  /** how many orders have failed in a row */
   readonly count: number
   readonly retryMs: number
   /** wall time of the failure; undefined from older versions */

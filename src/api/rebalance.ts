@@ -3,7 +3,7 @@
 import { count, type Decoder, flag, object, texts } from './validation/decode.ts'
 
 export interface RebalanceRequestJson {
-  /** names or ids; empty: all services */
+  /** names or ids of the services to rebalance; empty: all services */
   readonly Services?: readonly string[]
   /** names or ids of the target nodes; empty: any node */
   readonly Nodes?: readonly string[]
@@ -57,13 +57,10 @@ export interface RebalanceStatusJson {
   readonly Service: string
   readonly State: 'running' | 'completed' | 'stopped'
   readonly Cause: string
-  /** RFC 3339; EndedAt is empty while the rebalancing runs */
+  /** when the rebalancing began and ended (RFC 3339); `EndedAt` is empty while it runs */
   readonly StartedAt: string
   readonly EndedAt: string
-  /**
-   * Planned: number of moves that were planned at the start. Done: number of completed moves. UnderWay: the moves in
-   * progress.
-   */
+  /** `Planned`: the number of moves planned at the start. `Done`: the number of completed moves. `UnderWay`: the moves in progress. */
   readonly Planned: number
   readonly Done: number
   readonly UnderWay: readonly {

@@ -15,7 +15,7 @@ export function shortened(record: DataPlaneRecord): DataPlaneRecord | RecordRow 
   return record.kind === 'peer' ? peerRow(record.peer) : record
 }
 
-/** Turns a row into its record. Anything else stays as it is. */
+/** Decodes a row into its record. An item that is no row is returned unchanged. */
 export function expanded<T extends { readonly kind: string }>(item: T | RecordRow): T | DataPlaneRecord {
   if (!isRow(item)) return item
   if (item[0] === PEER) {

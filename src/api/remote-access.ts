@@ -83,9 +83,9 @@ export interface AccessRequestJson {
   readonly Address?: string
   /** further addresses of managers; only allowed together with `Address` */
   readonly OtherAddresses?: readonly string[]
-  /** in nanoseconds, like all durations of the API */
+  /** the certificate's lifetime, in nanoseconds like all durations of the API */
   readonly Expiry?: number
-  /** allows a new certificate for an access that exists, although its present certificate is still valid */
+  /** allows replacing a user's certificate that is still valid */
   readonly Renew?: boolean
 }
 
@@ -98,14 +98,14 @@ export const accessRequestDecoder: Decoder<AccessRequestJson> = object<AccessReq
   Renew: flag,
 })
 
-/** Older managers send none of the optional fields. */
+/** A user's remote access. Older managers send none of the optional fields. */
 export interface AccessJson {
   readonly Name: string
   /** the first of `Addresses` */
   readonly Address: string
   readonly Addresses?: readonly string[]
   readonly Rights?: RightsJson
-  /** RFC 3339 */
+  /** when the certificate expires (RFC 3339) */
   readonly Until: string
   readonly State: AccessState
 }

@@ -5,7 +5,7 @@ import type { TransferJson } from './volumes/json.ts'
 /** A volume or task that still needs the node. */
 export interface HoldJson {
   readonly ID: string
-  /** such as `volume shop_data` */
+  /** the volume or task, such as `volume shop_data` */
   readonly Subject: string
   /** whether the hold will end by itself, because the managers resolve it without the user's help */
   readonly Passes: boolean
@@ -55,7 +55,7 @@ export function holdsText(holds: readonly HoldJson[]): string {
 }
 
 /**
- * The error text with which `swarm leave` and `node rm` refuse.
+ * The error text with which `swarm leave` and `node rm` refuse a node that has holds.
  * @param node how the text names the node, such as `this node` or `node n2`
  */
 export function retirementRefusal(node: string, holds: readonly HoldJson[]): string {

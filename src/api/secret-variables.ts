@@ -27,7 +27,7 @@ export function variableTargetProblem(reference: SecretReference): string | unde
   return `secret ${reference.SecretName}: the target ${JSON.stringify(reference.File.Name)} names no variable: write ${PREFIX}NAME with letters, digits, _, . and -`
 }
 
-/** Line breaks at the end are dropped, as a shell drops them in `$(cat FILE)`. */
+/** The variable's value for a secret's content. Line breaks at the end are dropped, as a shell drops them in `$(cat FILE)`. */
 export function variableValue(content: Uint8Array): string {
   const end = content.findLastIndex((byte) => byte !== 0x0a && byte !== 0x0d) + 1
   return Buffer.from(content.subarray(0, end)).toString()

@@ -5,7 +5,7 @@ import { isBlank, isRecord, specsEqual } from './spec-equality.ts'
 
 /** `Before` is undefined for a new field, `After` for a removed one. */
 export interface FieldChange {
-  /** `TaskTemplate.ContainerSpec.Image`, `Labels["a.b"]`, `EndpointSpec.Ports[80/tcp].PublishedPort` */
+  /** the field's path, such as `TaskTemplate.ContainerSpec.Image`, `Labels["a.b"]` or `EndpointSpec.Ports[80/tcp].PublishedPort` */
   readonly Path: string
   readonly Before?: unknown
   readonly After?: unknown
@@ -14,10 +14,7 @@ export interface FieldChange {
 /** Fields with a list in which the order matters. */
 const ORDERED: ReadonlySet<string> = new Set(['Command', 'Args', 'Test', 'Preferences', 'Nameservers', 'Search'])
 
-/**
- * For each field with an object's id, the field beside it with the object's name. If both change, only the name is
- * listed.
- */
+/** Maps a field with an object's id to the field with that object's name. If both change, only the name is listed. */
 const NAME_OF_ID: Readonly<Record<string, string>> = { SecretID: 'SecretName', ConfigID: 'ConfigName' }
 
 /** The changes from `before` to `after`: first the fields of `before` in their order, then new fields. */
@@ -40,10 +37,7 @@ function* differences(before: unknown, after: unknown, path: string, field: stri
   yield change(path, isBlank(before, field) ? undefined : before, isBlank(after, field) ? undefined : after)
 }
 
-/**
- * Compares the two values of a field. The field's name is needed, because in some fields an explicit zero differs from
- * an absent value.
- */
+/** Compares the two values of a field. Its name is needed, because in some fields an explicit zero differs from an absent value. */
 function isEqual(before: unknown, after: unknown, field: string): boolean {
   return specsEqual({ [field]: before }, { [field]: after })
 }

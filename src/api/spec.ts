@@ -220,10 +220,7 @@ export function compareTaskStates(a: TaskState, b: TaskState): number {
   return TASK_STATES[a] - TASK_STATES[b]
 }
 
-/**
- * Whether a task with this desired state should start and run. This includes COMPLETE, the desired state of a job's
- * tasks.
- */
+/** Whether a task with this desired state should start and run. This includes `complete`, the desired state of a job's tasks. */
 export function isToRun(desired: TaskState): boolean {
   return TASK_STATES[desired] <= TASK_STATES.complete
 }
@@ -269,7 +266,7 @@ export interface ServiceSpec extends Annotations {
   readonly Mode?: ServiceMode
   readonly UpdateConfig?: UpdateConfig
   readonly RollbackConfig?: UpdateConfig
-  /** deprecated; the current place is TaskTemplate.Networks */
+  /** deprecated: networks now belong in `TaskTemplate.Networks` */
   readonly Networks?: readonly NetworkAttachmentConfig[]
   readonly EndpointSpec?: EndpointSpec
 }
@@ -337,7 +334,7 @@ export interface NodeDescription {
 
 export interface TlsInfo {
   readonly TrustRoot?: string
-  /** DER in base64 */
+  /** the issuer's subject and public key, each as DER in base64 */
   readonly CertIssuerSubject?: string
   readonly CertIssuerPublicKey?: string
 }
@@ -375,14 +372,14 @@ export interface SwarmSpec extends Annotations {
 // ---- secrets, configs, networks ----
 
 export interface SecretSpec extends Annotations {
-  /** base64 (standard alphabet) */
+  /** the secret's content, in standard base64 */
   readonly Data?: string
   readonly Driver?: Driver
   readonly Templating?: Driver
 }
 
 export interface ConfigSpec extends Annotations {
-  /** base64 (standard alphabet) */
+  /** the config's content, in standard base64 */
   readonly Data?: string
   readonly Templating?: Driver
 }

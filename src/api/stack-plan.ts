@@ -41,7 +41,7 @@ export interface WantedPayload {
 }
 
 export interface WantedService {
-  /** without references to secrets and configs, which `Secrets` and `Configs` contain */
+  /** the service's spec without its references to secrets and configs, which are in `Secrets` and `Configs` */
   readonly Spec: ServiceSpec
   readonly Secrets: readonly SecretReference[]
   readonly Configs: readonly ConfigReference[]
@@ -114,7 +114,7 @@ export interface StackPlan {
   }
   /** Ids of the objects to remove (`DeployRequest.CleanUp`). undefined if the client itself must manage networks, secrets and configs. */
   readonly Surplus?: readonly string[]
-  /** in the order of execution */
+  /** the actions, in the order of execution */
   readonly Actions: readonly PlannedAction[]
   /** references of services to missing objects: `service st_web: secret not found: x` */
   readonly Missing: readonly string[]

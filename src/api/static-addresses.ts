@@ -28,10 +28,7 @@ export function staticAddresses(labels: Labels | undefined): readonly StaticAddr
   })
 }
 
-/**
- * The addresses in a label's value; undefined if the value is invalid. They are in Go's notation, so that equal
- * addresses have equal texts.
- */
+/** Parses a label's value; undefined if it is invalid. The addresses are in Go's notation, so that equal addresses have equal texts. */
 export function parseStaticAddresses(value: string): readonly string[] | undefined {
   const parsed = value.split(',').map((part) => parseAddress(part.trim()))
   const families = new Set(parsed.map((address) => address?.family))

@@ -12,10 +12,7 @@ const FRAME_BYTES_MAX = 64 * 1024
 export const TUNNEL_CREDIT_BYTES = 1024 * 1024
 /** Size of the stream's buffers. With Node's default of 16 KiB, files are copied at half the speed. */
 const AHEAD_BYTES = 256 * 1024
-/**
- * The receiver sends `credit` only after it has read this many bytes. A `credit` after each read would double the
- * number of messages.
- */
+/** The receiver sends `credit` only after it has read this many bytes. A `credit` after each read would double the messages. */
 const GRANT_BYTES = TUNNEL_CREDIT_BYTES / 4
 const SMALL_BYTES = 24 * 1024
 const UNREAD_NOTES_MAX = 1_000
@@ -28,8 +25,8 @@ export interface TunnelConnection {
 }
 
 /**
- * One side can end its direction while the other side continues to send. The constructor sends the first `credit`, so
- * that the other side can begin.
+ * One end of the stream. A side can end its direction while the other continues to send. The constructor sends the first `credit`, so that
+ * the other side can begin.
  */
 export class Tunnel extends Duplex {
   readonly #connection: TunnelConnection
@@ -66,7 +63,7 @@ export class Tunnel extends Duplex {
       this.#pump()
     } else if (frame.kind === 'data') {
       this.#takenBytes += frame.data.byteLength
-      // Counted twice: TLS allocated the data in pieces, and the WebSocket allocated it again to join them.
+      // The garbage is counted twice: TLS allocated the data in pieces, and the WebSocket allocated it again to join them.
       this.#garbage.count(2 * frame.data.byteLength)
       this.push(frame.data)
     } else if (frame.kind === 'note') {

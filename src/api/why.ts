@@ -23,7 +23,7 @@ export type WhyKind = 'task' | 'service' | 'node'
 
 export interface WhyWaitJson {
   readonly For: string
-  /** RFC 3339 */
+  /** the latest time at which the wait ends (RFC 3339) */
   readonly Until: string
 }
 
@@ -45,7 +45,7 @@ export interface WhyPlacementJson {
 export interface WhyCandidateJson {
   readonly ID: string
   readonly Hostname: string
-  /** empty if the node fits */
+  /** why the scheduler refuses the node; empty if the node fits */
   readonly Reason: string
   readonly Detail: string
   /** `ServiceTasks`: number of tasks of the service on the node; `Tasks`: number of all tasks on the node */
@@ -54,9 +54,9 @@ export interface WhyCandidateJson {
 }
 
 export interface WhyEventJson {
-  /** RFC 3339 */
+  /** when the event happened (RFC 3339) */
   readonly Time: string
-  /** "scheduler", "updater", "restart supervisor", "orchestrator", "node NAME", "user NAME" … */
+  /** who caused the event: "scheduler", "updater", "restart supervisor", "orchestrator", "node NAME", "user NAME" … */
   readonly By: string
   /** the task that the event concerns, as `service.slot`; empty if the event concerns no single task */
   readonly Task: string

@@ -22,9 +22,7 @@ export interface WitnessOrder {
   readonly containers: readonly WatchedContainer[]
 }
 
-/**
- * What swarmd-net reports to the leader while swarmd is stopped. It repeats the report like a heartbeat, and gets `heartbeat-ack` for each.
- */
+/** What swarmd-net reports to the leader while swarmd is stopped. It repeats the report like a heartbeat; each gets a `heartbeat-ack`. */
 export type WitnessReport =
   | {
       readonly state: 'running'

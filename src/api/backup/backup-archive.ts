@@ -88,8 +88,7 @@ export async function readBackup(archive: Uint8Array): Promise<Backup> {
   if (first?.name !== MANIFEST) throw damagedBackup(`${MANIFEST} is not its first file`)
   const manifest = parseManifest(first.data)
   if (manifest.parts.length !== files.length) throw damagedBackup('its manifest names other files')
-  // Requires only the files that the manifest lists. A backup from an older version of swarmd has no files for kinds of
-  // objects that were added later.
+  // Only the files in the manifest are required, because an older swarmd wrote none for the kinds of objects that were added later.
   const objects = manifest.parts.flatMap((part) => {
     const kind = OBJECT_KINDS.find((each) => KINDS[each].backup.file === part.name)
     const file = files.find(({ name }) => name === part.name)
@@ -147,7 +146,7 @@ export interface BackupPart {
   /** number of objects, one in each line */
   readonly count: number
   readonly sizeBytes: number
-  /** in hexadecimal */
+  /** the file's SHA-256, in hexadecimal */
   readonly sha256: string
 }
 
@@ -158,9 +157,9 @@ export interface BackupManifest {
   readonly clusterId: string
   /** Raft index of the last log entry whose changes the backup contains */
   readonly index: number
-  /** RFC 3339 */
+  /** when the backup was written (RFC 3339) */
   readonly createdAt: string
-  /** managers with a lower feature level cannot load the backup */
+  /** the cluster's feature level; managers with a lower one cannot load the backup */
   readonly featureLevel: number
   readonly parts: readonly BackupPart[]
 }

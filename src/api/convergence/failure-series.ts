@@ -37,7 +37,7 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
     if (!next && !hasExited(task)) break
     // The successor's creation time is used as the task's end time.
     const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))
-    // A task that was rejected and at once retried on another node does not start a series, so one round over the nodes counts as one
+    // A task that was rejected and at once retried on another node does not start a series, so that trying each node once counts as one
     // failure. Once a series exists, every rejection counts, so that the count never falls.
     if (task.isRetriedElsewhere && !series) continue
     if (isFailure(task, next, lifeMs)) series = extended(series, task, next, lifeMs)
@@ -53,7 +53,7 @@ export function recoveryMs({ last, longestLifeMs, how }: FailureSeries<SlotTask>
   const outlivedMs = 2 * longestLifeMs
   if (!last || specsEqual(last.spec, task.spec)) return Math.max(RECOVERY_MS, outlivedMs)
   const isOnlyForced = specsEqual({ ...last.spec, ForceUpdate: 0 }, { ...task.spec, ForceUpdate: 0 })
-  // A changed spec probably fixes the failure. If the new task fails too, the series continues.
+  // A changed spec probably fixes the failure, so the new task need not run for any time. If it fails too, the series continues.
   return isOnlyForced ? outlivedMs : 0
 }
 

@@ -38,8 +38,8 @@ const DEFAULT_GRACE_NS = 10e9
 /** A new global service gets its first task within this time. If it has no task then, no node fits. */
 const FIRST_TASKS_MS = 2_000
 /**
- * The least remaining time that is reported while a task must still stay up after earlier failures. There is a minimum because a client
- * cannot predict exactly when the managers consider a crash loop to be over.
+ * While a task must still stay up after earlier failures, at least this much remaining time is reported. A client cannot predict exactly
+ * when the managers consider a crash loop to be over.
  */
 const LEAST_TRIAL_MS = 250
 
@@ -59,10 +59,7 @@ export interface Reading {
 export type Stage =
   /** Not all tasks run yet. `why` is the reason, or '' if no reason is known. */
   | { readonly kind: 'coming'; readonly why: string; readonly wait?: SlotWait }
-  /**
-   * All tasks run, and must stay up for another `leftMs`. 0: the command only waits for the managers to complete the
-   * update.
-   */
+  /** All tasks run, and must stay up for another `leftMs`. With 0, the command only waits for the managers to complete the update. */
   | { readonly kind: 'verifying'; readonly leftMs: number }
   | { readonly kind: 'converged' }
   /** `next` tells what the cluster does now or what the user can do. */
@@ -119,7 +116,7 @@ export class ServiceWatch {
   #hint: string | undefined
   /** Ids of the tasks that were seen running while their slot was in a crash loop. */
   readonly #onTrial = new Set<string>()
-  /** The managers' wall time minus the caller's time. */
+  /** The managers' wall time minus the caller's `nowMs`, estimated from the timestamps of tasks. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
   readonly #noProgress = new NoProgressTimer()
 
@@ -147,8 +144,7 @@ export class ServiceWatch {
     const end = (reason: string): Look => ({ lines: [], stage: failure(reason, this.#hint), isRollingBack })
     if (state === 'rollback_paused') return end(`service rollback paused: ${message}`)
     if (state === 'rollback_completed' && !this.#options.rollbackWanted) {
-      // `#trouble` is empty if the rollback ended between two readings. In this case the last error of a task is the
-      // reason.
+      // `#trouble` is empty if the rollback ended between two readings. The last error of a task is then the reason.
       const why =
         this.#trouble || this.#problem || `\`swarmctl service ps ${service.Spec.Name ?? service.ID}\` shows why`
       return end(`service update rolled back: ${why}`)
@@ -207,10 +203,7 @@ export class ServiceWatch {
     }
   }
 
-  /**
-   * Returns the tasks, and also the ended ones that the cluster has already deleted (--task-history-limit), so that all
-   * failures count.
-   */
+  /** Returns the tasks plus the ended ones that the cluster has already deleted (--task-history-limit), so that all failures count. */
   #remember({ service, tasks }: Reading): readonly TaskJson[] {
     if (!isDeepStrictEqual(service.Spec, this.#spec)) {
       const isFirst = this.#spec === undefined
@@ -230,14 +223,17 @@ export class ServiceWatch {
     return [...tasks, ...this.#ended.filter(({ ID }) => !known.has(ID))]
   }
 
-  /** Failures from before the wait began do not fail the wait, because their cause may be gone. */
+  /**
+   * The stage `failed` if a slot has given up or is in a crash loop. A crash loop from before the wait began does not count, because its
+   * cause may be gone.
+   */
   #failed(service: ServiceJson, { slots }: Step): Stage | undefined {
     const ref = service.Spec.Name ?? service.ID
     // A slot that was removed by scaling down may still have failed tasks in its history.
     const replicas = service.Spec.Mode?.Replicated?.Replicas ?? Number.POSITIVE_INFINITY
     const kept = slots.filter(({ kind }) => kind !== 'given-up')
     for (const slot of kept.length >= replicas ? kept : slots) {
-      // During an update, the wait goes on: the managers now pause, continue or roll back the update.
+      // A slot that has given up does not end the wait during an update, because the managers now pause, continue or roll back that update.
       if (slot.kind === 'given-up' && !isUpdating(service)) {
         const next = `Its restart policy does not start it again: \`swarmctl service update --force ${ref}\` does`
         return failure(`a task failed: ${reasonOf(slot.ended)}`, failureHint(slot.ended), next)
@@ -375,7 +371,7 @@ function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus, JobStatus }: ServiceJs
   return !UpdateStatus?.State && !!PreviousSpec && !isDeepStrictEqual(Spec.TaskTemplate, PreviousSpec.TaskTemplate)
 }
 
-/** Whether the task has completed and is the last of its slot, so that no update will come for it. */
+/** Whether the task has completed and is the last of its slot, so that no update will replace it. */
 function hasDoneItsWork(task: TaskJson, { service, outdated }: Reading): boolean {
   if (task.Status.State !== 'complete' || !mayExit(service.Spec) || !outdated) return false
   const isInSlot = ({ Slot, NodeID }: TaskJson): boolean => (task.Slot ? Slot === task.Slot : NodeID === task.NodeID)
@@ -411,10 +407,7 @@ function idleReason(nodes: readonly NodeJson[]): string {
   return idle.length === 0 ? '' : `nodes that take no tasks are ${idle.join(', ')}`
 }
 
-/**
- * Explains why no node fits a global service. The managers report no reason, because they create no task if no node
- * fits.
- */
+/** Explains why no node fits a global service. The managers report no reason, because they create no task in that case. */
 function nowhere({ TaskTemplate: task }: ServiceSpec, nodes: readonly NodeJson[]): string {
   const usable = nodes.filter(({ Status, Spec }) => Status?.State === 'ready' && Spec.Availability === 'active')
   if (usable.length === 0) return 'no suitable node (no node is ready and active)'

@@ -62,7 +62,8 @@ export function slotCondition<T extends SlotTask>(
   const serving = sorted.findLast((one) => serves(one) && !observation.isNodeDown(one.nodeId))
   const ended = sorted.findLast(hasExited)
   const facts = { task, serving, ended }
-  // The managers create a slot's next task in the same transaction that shuts down the last one.
+  // The managers shut down a failed or completed task and create its successor in one transaction. So if there is no successor, none will
+  // come.
   if (!isWanted(task) && ended === task)
     return ended.status.state === 'complete' ? { ...facts, kind: 'complete' } : { ...facts, kind: 'given-up', ended }
   if (task.desiredState === 'complete' && task.status.state === 'complete') return { ...facts, kind: 'complete' }
@@ -104,7 +105,7 @@ export function failureHint(ended: SlotTask | undefined): string | undefined {
 
 function recoveryTimeMs(series: FailureSeries<SlotTask>, task: SlotTask, nowMs: number): number {
   const atMs = startMs(task) + recoveryMs(series, task)
-  // The restart supervisor resets its count only after a minute in the state `running`. Until then, the crash loop is not over.
+  // The restart supervisor resets its failure count only after a minute in the state `running`. Until then, the crash loop is not over.
   const isCounted = series.how !== 'rejected' && (task.failures ?? 0) >= FAILURES_IN_A_LOOP
   return isCounted ? Math.max(atMs, nowMs + 1) : atMs
 }

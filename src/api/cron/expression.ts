@@ -7,7 +7,7 @@ import { LIMITS } from '../limits.ts'
 
 export type Expression = { readonly text: string; readonly zone: string | undefined } & (
   | { readonly kind: 'interval'; readonly everyMs: number }
-  /** six fields, seconds first */
+  /** a cron expression with six fields, of which the first is the second of the minute */
   | { readonly kind: 'calendar'; readonly fields: readonly string[] }
 )
 

@@ -48,7 +48,7 @@ export interface JobRun {
 }
 
 export interface JobRuns {
-  /** oldest first */
+  /** the recorded runs, oldest first */
   readonly history: readonly JobRun[]
   /** the number of runs with each outcome, including the runs that were dropped from `history` */
   readonly totals: Readonly<Partial<Record<RunOutcome, number>>>

@@ -24,7 +24,7 @@ export function cronjobOf({ Labels = {}, Mode = {}, TaskTemplate }: ServiceSpec)
     schedule,
     skipsRunning: isTrue(Labels['swarm.cronjob.skip-running']),
     replicas: /^0*[1-9]\d{0,5}$/.test(replicas) ? Number(replicas) : 1,
-    // swarm-cronjob leaves the replica count of its last run in the spec, so the count alone does not identify a job.
+    // swarm-cronjob leaves the replica count of its last run in the spec, so a job may also have more than 0 replicas.
     ends:
       Mode.Replicated?.Replicas === 0 ||
       TaskTemplate?.RestartPolicy?.Condition === 'none' ||

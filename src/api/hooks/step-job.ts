@@ -27,11 +27,11 @@ export interface StandsFor {
   readonly serviceName: string
   /** the service's labels, except those that are swarmctl settings */
   readonly serviceLabels: Labels
-  /** 0 unless the service is replicated */
+  /** the replica's slot number; 0 unless the service is replicated */
   readonly slot: number
 }
 
-/** Includes a part of the job's id, so that the name is unique even if a long service name is truncated. */
+/** The name of a step's job. It includes a part of the job's id, so that it is unique even if a long service name is truncated. */
 export function stepJobName(service: string, number: number, jobId: string): string {
   const suffix = `-pre-start-${number}-${jobId.slice(0, ID_CHARACTERS)}`
   return service.slice(0, MAX_NAME - suffix.length).replace(/[-_]+$/, '') + suffix

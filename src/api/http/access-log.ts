@@ -7,7 +7,7 @@ export interface AccessEntry {
   readonly Time: string
   readonly Client: string
   readonly Method: string
-  /** as the client sent it */
+  /** the request's host, as the client sent it */
   readonly Host: string
   readonly URI: string
   readonly Protocol: string

@@ -27,7 +27,7 @@ export function clusterDirectory(spec: SwarmSpec | undefined): string | undefine
  */
 export function acmeSettings(spec: SwarmSpec | undefined, directory: string, eab?: string): AcmeSettings {
   const labels = spec?.Labels ?? {}
-  // Keep the order of these fields: stored failures contain a digest of them.
+  // Keep the order of these fields, because `OrderFailure.settings` stores a digest of this object.
   return {
     directory,
     email: labels[PROXY.acmeEmail.label],

@@ -2,7 +2,7 @@
 
 export interface AnswerQuery {
   readonly service: string
-  /** wall time; earlier requests do not count */
+  /** requests before this wall time are not counted */
   readonly sinceMs: number
   /**
    * The wall time at which the release began. Requests before it are counted under the key `EARLIER` instead of their task's address,

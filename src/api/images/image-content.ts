@@ -54,7 +54,7 @@ export function inspectedContent({ Os, Architecture, Variant, RootFS, Created, C
  * image names contain the hash, so the algorithm must never change.
  */
 export function fingerprint({ os, architecture, layers, config }: ImageContent): string {
-  // Without `StartInterval`, which engines before 25 do not show.
+  // The hash leaves out `StartInterval`, because engines before 25 do not show it.
   const { Test, Interval, Timeout, Retries, StartPeriod } = fieldsOf(config.Healthcheck)
   const Healthcheck = [Test, Interval, Timeout, Retries, StartPeriod].map((value) => value || null)
   const settings = CONFIG_FIELDS.map((field) => (field === 'Healthcheck' ? Healthcheck : sorted(config[field])))

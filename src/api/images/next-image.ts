@@ -10,7 +10,7 @@ import { isToRun } from '../spec.ts'
 export interface WantedImage {
   readonly serviceId: string
   readonly image: string
-  /** as the header X-Registry-Auth contains it; never written to a worker's disk */
+  /** the registry login, in the format of the header X-Registry-Auth; it is never written to a worker's disk */
   readonly registryAuth: string
   readonly policy: PullPolicy
 }
@@ -27,7 +27,10 @@ export interface NextImage extends WantedImage {
   readonly reportIn: readonly string[]
 }
 
-/** Tells a node to fetch an image, and to answer when it has it. The target node of a volume's move gets this before the tasks stop. */
+/**
+ * Tells a node to fetch an image, and to answer when it has it. When a volume moves, its target node gets this command before the volume's
+ * tasks stop.
+ */
 export interface FetchCommand {
   readonly kind: 'fetch-image'
   readonly image: NextImage

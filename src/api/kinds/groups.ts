@@ -47,7 +47,10 @@ export function namedVolumes(spec: ServiceSpec | undefined): readonly MountSpec[
   return mounts.filter(({ Type = 'volume', Source }) => Type === 'volume' && Source)
 }
 
-/** Neighbouring slots share a group, because a group for each slot would take an eighth of a task's memory. */
+/**
+ * The index group of a slot. Neighbouring slots share a group, because a group for each slot would cost an eighth as much memory as the
+ * task.
+ */
 export function slotsGroup(serviceId: string, slot: number): string {
   return `slots/${serviceId}/${slot === 0 ? '' : Math.floor(slot / SLOTS_PER_GROUP)}`
 }

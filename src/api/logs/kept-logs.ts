@@ -7,7 +7,7 @@ export interface LogOrigin {
   readonly taskId: string
   readonly serviceId: string
   readonly serviceName: string
-  /** 0 for a global service */
+  /** the slot's number; 0 for a global service */
   readonly slot: number
   /**
    * The task's stack; undefined if it has none or the stack is unknown. Without a stack, only callers with access to all stacks see the
@@ -63,9 +63,9 @@ export const KEPT_LIMITS = {
   sizeBytes: 10 * 1024 * 1024,
   /** The number of logs that one node keeps. */
   logs: 10_000,
-  /** A node holds the timestamp of each `tail` line in memory. A `tail` above this limit returns all lines. */
+  /** The largest `tail`, because a node holds the timestamp of each such line in memory. A larger `tail` returns all lines. */
   tailLines: 100_000,
-  /** A node remembers for this many services that their logs were deleted. */
+  /** The number of services for which a node remembers that their logs were deleted. */
   deletions: 1_000,
 } as const
 

@@ -1,4 +1,4 @@
-// The metadata in a log response.
+// The headers and line details that swarmd adds to a log response.
 
 /** Confirms that `grep` was applied. An older swarmd and a Docker Engine ignore that parameter, and send all lines. */
 export const GREP_HEADER = 'x-swarmd-grep'

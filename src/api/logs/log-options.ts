@@ -19,7 +19,7 @@ export interface LogOptions {
 }
 
 export interface Grep {
-  /** in RE2's syntax */
+  /** a regular expression in RE2's syntax */
   readonly pattern: string
   readonly ignoreCase: boolean
 }

@@ -26,7 +26,7 @@ export interface Pattern {
 }
 
 /**
- * Uses RE2, which runs in linear time. JavaScript's expressions backtrack, so `(a+)+$` could block a node for years.
+ * Compiles the pattern with RE2, which runs in linear time. JavaScript's expressions backtrack, so `(a+)+$` could block a node for years.
  * @throws {CodedError} INVALID_PARAMETER
  */
 export async function compileGrep({ pattern, ignoreCase }: Grep): Promise<Pattern> {

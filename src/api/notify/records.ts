@@ -37,7 +37,7 @@ export interface ChannelRecord extends ChannelSettings, ChannelState {}
 
 /** A problem that is reported to the channel. It has all data for the "resolved" message, because the object may be gone by then. */
 export interface Alert {
-  /** 16 hex digits, from the problem's key */
+  /** 16 hex digits of a hash of the problem's key */
   readonly id: string
   /**
    * `new`: the alert has yet to be delivered. `told`: it was delivered. `ended`: its "resolved" message has yet to be delivered. That

@@ -28,7 +28,7 @@ export interface OverviewNode {
 export interface OverviewService {
   readonly ID: string
   readonly Name: string
-  /** empty without a stack */
+  /** the name of the service's stack; empty if it has none */
   readonly Stack: string
   readonly Mode: 'replicated' | 'global' | 'job'
   readonly Image: string
@@ -44,16 +44,16 @@ export interface OverviewService {
   readonly Version: number
   /** names of the service's networks, without the ingress network */
   readonly Networks: readonly string[]
-  /** as `8080:80/tcp` */
+  /** the published ports, each like `8080:80/tcp` */
   readonly Ports: readonly string[]
 }
 
 export interface OverviewTask {
   readonly ID: string
   readonly ServiceID: string
-  /** empty while the task waits for a node */
+  /** the id of the task's node; empty while the task waits for one */
   readonly NodeID: string
-  /** 0 for a global service */
+  /** the slot's number; 0 for a global service */
   readonly Slot: number
   readonly State: TaskState
   readonly DesiredState: TaskState

@@ -41,7 +41,7 @@ export interface ProblemJson {
   readonly Object: ProblemObject
   /** only for the kind `path-broken`: the ids of the nodes at the other ends of this node's broken tunnels */
   readonly Peers?: readonly string[]
-  /** empty if the object belongs to no stack */
+  /** the name of the object's stack; empty if it belongs to none */
   readonly Stack: string
   /** one sentence that names the object: "shop_web runs 1 of 3 replicas" */
   readonly Summary: string
@@ -54,7 +54,7 @@ export interface ProblemJson {
   readonly Advice: string
   /** a command that helps, quoted for a shell; may be empty */
   readonly Command: string
-  /** RFC 3339; empty if unknown */
+  /** when the problem began (RFC 3339); empty if unknown */
   readonly Since: string
 }
 

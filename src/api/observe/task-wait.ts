@@ -22,7 +22,7 @@ export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
   completed: 'to complete',
 }
 
-/** "waiting for service a to start, service b to be healthy" */
+/** The text for a task that waits for services: "waiting for service a to start, service b to be healthy". */
 export function awaitedText(services: readonly AwaitedService[]): string {
   return `waiting for ${services.map(({ Name, Until }) => `service ${Name} ${UNTIL_WORDS[Until]}`).join(', ')}`
 }

@@ -7,7 +7,7 @@ export type UsageGroup = (typeof USAGE_GROUPS)[number]
 export interface UsageValues {
   /** CPU use, where 1 means one fully busy core */
   readonly Cores: number
-  /** without the page cache that the kernel can drop, as in `docker stats` */
+  /** memory use without the page cache that the kernel can drop, as in `docker stats` */
   readonly MemoryBytes: number
   readonly ReceivedBytesPerSecond: number
   readonly SentBytesPerSecond: number
@@ -34,7 +34,7 @@ export type UsageColumns = { readonly [K in keyof UsageValues | 'PeakMemoryBytes
 export interface UsageSeries extends UsageColumns {
   readonly StartMs: number
   readonly StepMs: number
-  /** averaged over the time that has samples */
+  /** each value's mean over the time that has samples */
   readonly Mean: UsageValues
   /** the most memory that any single task has used; a memory limit applies per task, so this is the value to compare with it */
   readonly TaskPeakMemoryBytes: number
@@ -74,12 +74,12 @@ export interface MachineJson {
   readonly Reserved: UsageBounds
   /** the reservations of each service that the caller may see, the largest first */
   readonly ReservedBy: readonly (UsageBounds & { readonly Name: string })[]
-  /** empty if the node does not report its disks */
+  /** the node's disks; empty if the node does not report them */
   readonly Disks: readonly DiskJson[]
 }
 
 export interface UsageJson {
-  /** only with `by=node` and the filter `node` */
+  /** the node's reservations and disks; only with `by=node` and the filter `node` */
   readonly Machine?: MachineJson
   readonly Rows: readonly UsageRowJson[]
   /** the nodes whose tasks are missing from `Rows` */

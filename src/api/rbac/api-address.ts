@@ -5,7 +5,7 @@ export const NO_LEADER_HEADER = 'x-swarmd-no-leader'
 
 const ADDRESS = /^tcp:\/\/(?:\[([0-9a-fA-F:]{2,39})\]|([a-zA-Z0-9][a-zA-Z0-9.-]{0,252})):(\d{1,5})$/
 
-/** The format is strict, because addresses are written into labels and certificates. */
+/** Whether the text is a valid `tcp://host:port`. The format is strict, because addresses are written into labels and certificates. */
 export function isApiAddress(text: string): boolean {
   return ADDRESS.test(text) && URL.canParse(text.replace('tcp:', 'http:'))
 }

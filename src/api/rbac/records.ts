@@ -7,7 +7,7 @@ export interface UserCertificate {
   readonly serial: string
   /** digest of the root that signed it, in the format of `RootCa.digest` */
   readonly root: string
-  /** RFC 3339 */
+  /** when the certificate expires (RFC 3339) */
   readonly until: string
   /** `tcp://host:port` addresses at which the user reaches managers; the managers' certificates include these hosts */
   readonly addresses: readonly string[]

@@ -16,7 +16,7 @@ export interface ReleaseOptions {
 }
 
 export interface ReleasedService {
-  /** as for `POST /services/create`; a reference to a secret or config of the same request has no id */
+  /** the spec, as for `POST /services/create`; a reference to a secret or config of the same request has no id */
   readonly Spec: ServiceSpec
   /** the login for the image's registry, in the format of the header X-Registry-Auth */
   readonly RegistryAuth?: string
@@ -25,7 +25,7 @@ export interface ReleasedService {
 }
 
 export interface ReleasedPayload {
-  /** as for `POST /secrets/create` or `/configs/create` */
+  /** the spec, as for `POST /secrets/create` or `/configs/create` */
   readonly Spec: SecretSpec
   /** If given, an object with this name already exists at this version, and only its labels are updated. */
   readonly Version?: number
@@ -80,7 +80,7 @@ export interface CleanedObjectJson {
 
 export interface ReleaseStepJson {
   readonly Service: string
-  /** absent while the service does not exist */
+  /** the service's id; absent while the service does not exist */
   readonly ServiceID?: string
   readonly Action: ReleaseStep['action']
   readonly State: ReleaseStep['state']
@@ -92,7 +92,7 @@ export interface ReleaseStepJson {
 
 export interface ReleaseServiceJson {
   readonly Name: string
-  /** with its digest, if it was pinned */
+  /** the image's name, with its digest if it was pinned */
   readonly Image: string
   /** the names of the service's secrets, including their version suffix: `shop_key.2` */
   readonly Secrets: readonly string[]
@@ -102,7 +102,7 @@ export interface ReleaseServiceJson {
    * may not see.
    */
   readonly SpecID?: string
-  /** only with `?specs=1`; networks are named, not given by id */
+  /** the service's spec, with names instead of ids for its networks; only sent with `?specs=1` */
   readonly Spec?: ServiceSpec
 }
 

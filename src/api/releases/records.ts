@@ -62,7 +62,7 @@ export interface CleanedObject {
 
 export interface ReleaseRecord {
   readonly stack: string
-  /** counts from 1 in each stack; the history may have gaps */
+  /** the release's number, counted from 1 in each stack; the stored history may have gaps */
   readonly number: number
   readonly cause: ReleaseCause
   /** for `rollback` and `take-back` (automatic rollback): the number of the release that this release restores */
@@ -74,19 +74,19 @@ export interface ReleaseRecord {
   readonly asker?: { readonly caller: Caller; readonly rights: Rights }
   /** the ids of the revisions of all services of the stack, sorted by the services' names */
   readonly revisionIds: readonly string[]
-  /** One for each service that the request names or removes, in the order of execution. */
+  /** One step for each service that the request names or removes, in the order of execution. */
   readonly steps: readonly ReleaseStep[]
   readonly cleanUp?: readonly CleanedObject[]
   readonly state: ReleaseState
   /** for users: why the release failed or what superseded it, unless a step gives the reason */
   readonly reason: string
-  /** RFC 3339; empty while the release runs */
+  /** when the release ended (RFC 3339); empty while it runs */
   readonly endedAt: string
   /** the store's index when the release was made; a service with a higher `specVersion` was changed later */
   readonly baseIndex: number
   readonly rollsBackOnFailure: boolean
   /** No client waits for the result. */
   readonly isDetached: boolean
-  /** 0: no time limit; the release then times out only if its services make no progress */
+  /** the release's time limit; with 0, it times out only if its services make no progress */
   readonly timeoutMs: number
 }

@@ -19,14 +19,14 @@ import { serviceSpecDecoder } from '../validation/service-decoder.ts'
 import { checkCount } from '../validation/sizes.ts'
 import type { DeployRequest, ReleasedPayload, ReleasedService, RollbackRequest } from './json.ts'
 
-/** CI pipelines pass a commit message, so multiple lines are joined into one. */
+/** Decodes a release's message. Its lines are joined into one, because CI pipelines pass a whole commit message. */
 const message: Decoder<string> = (value, path) => {
   const line = text(value, path)?.replace(/\s+/g, ' ').trim() ?? ''
   checkCount('characters in the message', LIMITS.releaseMessageCharacters, Array.from(line).length)
   return printable(line) || undefined
 }
 
-/** Validated strictly, because the login becomes an HTTP header in requests to engines. */
+/** Decodes a registry login. It is validated strictly, because it becomes an HTTP header in requests to engines. */
 const login: Decoder<string> = (value, path) => {
   const header = text(value, path) ?? ''
   checkCount('characters in a registry login', LIMITS.loginCharacters, header.length)

@@ -5,7 +5,7 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { invalid, itemsOf } from './route-values.ts'
 
 const MAX_LENGTH = 512
-/** Go refuses nested repetition counts whose product is larger. */
+/** The largest product of nested repetition counts that Go accepts. */
 const MAX_COUNT = 1_000
 /** Go also limits the size of an expression with its repetitions expanded, and the proxy joins the expressions of a list into one. */
 const MAX_SIZE = 32_768

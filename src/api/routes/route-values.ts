@@ -46,7 +46,10 @@ export function hostOf(text: string): string {
   return `${wildcard}${ascii}`
 }
 
-/** Clients send no server name (SNI) for an IP address, so the proxy could not choose a certificate. */
+/**
+ * Refuses an IP address as the host of an HTTPS route: clients send no server name (SNI) for it, so the proxy could not choose a
+ * certificate.
+ */
 function requireName(host: string): void {
   if (parseAddress(host)) throw invalid('host', host, 'HTTPS needs a name, not an address')
 }

@@ -5,7 +5,7 @@ export const MAX_ROUTES = 1_000
 
 export interface Route {
   readonly scheme: 'http' | 'https'
-  /** lower-case ASCII, possibly with `*.` in front; empty: every host */
+  /** the host name in lower-case ASCII, possibly with `*.` in front; empty: every host */
   readonly host: string
   /** the path that a request must match, in the way that `match` says; empty: every path */
   readonly path: string
@@ -186,7 +186,7 @@ export interface ServiceRoutes {
   readonly problems: readonly string[]
 }
 
-/** Headers that only describe how a request arrived. Any other header that a label sets may identify the client to the task. */
+/** Headers that only describe how a request arrived. Any other header that a label sets may tell the task who the client is. */
 const HEADER_OF_THE_WAY =
   /^(Host|Connection|Upgrade|X-Script-Name|X-Scheme|X-Forwarded-(Proto|Protocol|Scheme|Ssl|Host|Port|Prefix))$/
 

@@ -165,7 +165,7 @@ export function securityOptions(value: string): EngineFields | undefined {
   return options?.every((option) => SECURITY_OPTION.test(option)) ? { host: { SecurityOpt: options } } : undefined
 }
 
-/** Accepts only harmless options, because the engine passes them to mount(2), including `dev`, `bind` and propagation flags. */
+/** Whether all options of a tmpfs are harmless. The engine passes any option to mount(2), including `dev`, `bind` and propagation flags. */
 export function isPlainTmpfs(options: string): boolean {
   const plain = /^(?:|r[ow]|(?:no)?exec|nosuid|nodev|noatime|(?:size|mode|uid|gid|nr_inodes)=\w+%?)$/
   return options.split(',').every((option) => plain.test(option))

@@ -7,7 +7,7 @@ import { isImageReference } from '../validation/image-reference.ts'
 import { flag, formatOf, textThat } from './formats.ts'
 import { rowMaker } from './setting.ts'
 
-/** The tests run this version: scripts/deps.sh names it too. */
+/** The proxy's default image. scripts/deps.sh names the same version, so that the tests run it. */
 const CADDY_IMAGE = 'caddy:2.11.2'
 
 const row = rowMaker({ scopes: ['cluster'], level: LEVELS.http })
@@ -111,7 +111,7 @@ export const PROXY = {
   }),
 }
 
-/** The proxy overwrites the header that carries the client's address, so that header must not have another meaning. */
+/** Whether the header has a meaning of its own. Such a header cannot carry the client's address, because the proxy overwrites it. */
 function isReserved(header: string): boolean {
   return /^(?:content-|accept-|if-|sec-|proxy-|transfer-|cache-|keep-alive$|user-agent$|x-forwarded-(?!for$))/i.test(
     header,

@@ -1,4 +1,5 @@
-// Why the API refuses a label: its value is invalid, or its name is unknown and a typo there would be too harmful for a mere warning.
+// Says why the API refuses a label. Either its value is invalid, or its name is unknown in a place where a typo would be too harmful for a
+// mere warning.
 
 import type { Labels } from '../spec.ts'
 import { CONTAINER_LABEL_PREFIX } from './containers.ts'

@@ -30,12 +30,12 @@ export interface Format<T> {
 }
 
 export interface Setting<T = unknown> {
-  /** For a family of labels, such as one label per network, a word in capitals stands for the part that varies. */
+  /** The label's name. For a family of labels, such as one label per network, a word in capitals stands for the part that varies. */
   readonly label: string
   /** matches the labels of a family, or other spellings of a single label */
   readonly pattern?: RegExp
   readonly scopes: readonly Scope[]
-  /** one line */
+  /** what the setting does, in one line */
   readonly help: string
   readonly format: Format<T>
   /** the value that applies without the label */

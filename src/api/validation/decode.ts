@@ -9,10 +9,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { LIMITS } from '../limits.ts'
 import { isRecord } from '../spec-equality.ts'
 
-/**
- * Returns undefined for absent values: null, and the empty values that Go omits. `path` is the value's position, for
- * errors.
- */
+/** Decodes a JSON value; undefined for null, and for the empty values that Go omits. `path` is the value's position, for errors. */
 export type Decoder<T> = (value: unknown, path: string) => T | undefined
 
 export function malformed(path: string, problem: string): CodedError {
@@ -51,7 +48,7 @@ function checkedInteger(value: unknown, path: string, least: bigint, most: bigin
   return typeof value === 'bigint' ? numberWithin(value) : value
 }
 
-/** `least` and `most` are the limits of the field's integer type in Docker. */
+/** Decodes an integer. `least` and `most` are the limits of the field's integer type in Docker. */
 function integerBetween(least: bigint, most: bigint): Decoder<number> {
   return (value, path) => {
     if (value === null || value === undefined || value === 0) return undefined
@@ -61,7 +58,7 @@ function integerBetween(least: bigint, most: bigint): Decoder<number> {
 
 export const integer = integerBetween(-(2n ** 63n), 2n ** 63n - 1n)
 export const count = integerBetween(0n, 2n ** 64n - 1n)
-/** For numbers of tasks. Managers calculate with them, so they must be exact as JavaScript numbers. */
+/** Decodes a number of tasks. Managers calculate with it, so it must be exact as a JavaScript number. */
 export const taskCount = integerBetween(0n, BigInt(Number.MAX_SAFE_INTEGER))
 export const uint32 = integerBetween(0n, 2n ** 32n - 1n)
 
@@ -99,7 +96,7 @@ export function list<T>(element: Decoder<T>, absentElement?: T): Decoder<readonl
   }
 }
 
-/** Keeps empty strings, because a command can have empty arguments. */
+/** Decodes a list of strings. Empty strings are kept, because a command can have empty arguments. */
 export const texts: Decoder<readonly string[]> = list(text, '')
 
 /** A map of strings, sorted by key, as Go prints maps. */
@@ -164,7 +161,7 @@ function acceptsAbsence(decoder: Decoder<unknown>): boolean {
   }
 }
 
-/** For empty objects whose mere presence has a meaning (`Global: {}`). */
+/** Decodes an empty object whose mere presence has a meaning (`Global: {}`). */
 export const presence: Decoder<Readonly<Record<string, never>>> = (value, path) => {
   if (value === null || value === undefined) return undefined
   if (!isRecord(value)) throw expected(path, 'object', value)

@@ -8,14 +8,14 @@ const FILE_NAME = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
 const LONGEST_DNS_NAME = 63
 const LONGEST_FILE_NAME = 64
 
-/** For names of services and networks. */
+/** Checks the name of a service or network. */
 export function validateDnsName(name: string | undefined): void {
   if (!name) throw invalidArgument('meta: name must be provided')
   if (!DNS_NAME.test(name)) throw invalidArgument('name must be valid as a DNS name component')
   if (name.length > LONGEST_DNS_NAME) throw invalidArgument('name must be 63 characters or fewer')
 }
 
-/** For names of secrets and configs. */
+/** Checks the name of a secret or config. */
 export function validateFileName(name: string | undefined): void {
   if (!name) throw invalidArgument('name must be provided')
   if (name.length > LONGEST_FILE_NAME || !FILE_NAME.test(name)) {

@@ -21,9 +21,7 @@ import {
 import { refusal } from './refusal.ts'
 import { driver } from './service-decoder.ts'
 
-/**
- * Checks base64 as Go does for a `[]byte`. The error text begins like Go's, because clients recognize the error by it.
- */
+/** Checks base64 as Go does for a `[]byte`. The error text begins like Go's, because clients recognize the error by that text. */
 const base64: Decoder<string> = (value, path) => {
   const given = text(value, path)
   if (given === undefined) return undefined
@@ -103,7 +101,7 @@ export interface InitBody {
   readonly AdvertiseAddr: string
   readonly DataPathAddr: string
   readonly DataPathPort: number
-  /** undefined if the request has no list. Docker's command line sends an empty list if the user names no pool. */
+  /** the address pools; undefined if the request has no list. The docker CLI sends an empty list if the user names no pool. */
   readonly DefaultAddrPool: readonly string[] | undefined
   readonly SubnetSize: number
   readonly ForceNewCluster: boolean

@@ -29,7 +29,7 @@ export function invalidArgument(message: string): CodedError {
   return managerRefusal('INVALID_ARGUMENT', message)
 }
 
-/** For an error message that is embedded in another message. */
+/** Removes gRPC's prefix from an error message that is embedded in another message. */
 export function withoutGrpcPrefix(message: string): string {
   return message.replace(/^rpc error: code = \w+ desc = /, '')
 }

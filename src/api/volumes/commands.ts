@@ -113,7 +113,7 @@ export interface Changes {
   readonly seesRenames?: boolean
   /** The sender offers to compare large files block by block (worker/volumes/blocks/frames.ts). An older receiver ignores that. */
   readonly blocksFormat?: number
-  /** the `sinceMs` of the next transfer */
+  /** the time up to which this transfer covers changes; it becomes the `sinceMs` of the next transfer */
   readonly untilMs: number
   /** the lineage that the copy gets; only set while a `hold` command keeps the volume unchanged */
   readonly lineage?: Lineage | undefined
@@ -121,7 +121,7 @@ export interface Changes {
 
 export interface Progress {
   readonly bytes: number
-  /** 0 to 100 */
+  /** how much of the transfer is done, from 0 to 100 */
   readonly percent: number
 }
 
@@ -143,7 +143,7 @@ export interface FoundVolume extends RequiredVolume {
   readonly storage: VolumeStorage
   readonly labels: Labels
   readonly isEmpty: boolean
-  /** -1 if unknown */
+  /** the volume's size; -1 if unknown */
   readonly sizeBytes: number
   /** the lineage on the node's disk; undefined if the node's swarmd is too old, or if the volume is not a plain directory */
   readonly lineage?: Lineage | undefined

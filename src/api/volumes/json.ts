@@ -9,11 +9,11 @@ export interface VolumeJson {
   readonly Node: string
   readonly Labels: Labels
   readonly State: 'in use' | 'idle' | 'unused' | 'kept' | 'moving' | 'missing' | 'unreachable' | 'diverged'
-  /** `service.slot` */
+  /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
   /** when a task last used the volume; empty if no task is known to have used it */
   readonly UsedAt: string
-  /** -1 if unknown */
+  /** the volume's size; -1 if unknown */
   readonly SizeBytes: number
   readonly CopiesWanted: number
   readonly Copies: readonly {
@@ -58,7 +58,7 @@ export interface VolumeCheckJson {
     readonly Rsync: string
     readonly Reflinks: boolean
     readonly FreeBytes: number
-    /** empty if the node can send and receive volumes */
+    /** why the node cannot send or receive volumes; empty if it can */
     readonly Problem: string
   }[]
   readonly Problems: readonly string[]

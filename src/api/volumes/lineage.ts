@@ -89,8 +89,8 @@ export function granted(
 
 /**
  * The lineage after the node, while listing its volumes, has found a container writing to this one. The state is increased, so that the
- * cluster can detect it if the disk is later reverted. If `history` is new, as after a restore, `grants` is increased too, so that the
- * writes no longer count as those of a partitioned node.
+ * cluster can detect it if the disk is later reverted. If `history` is new, as after a restore, `grants` is increased too, so that a branch
+ * that has replaced this one no longer supersedes the writes (see `replaces`).
  */
 export function confirmed(lineage: Lineage, history: string, at: string): Lineage {
   if (lineage.history !== history && history !== '')

@@ -45,7 +45,7 @@ export interface VolumeRecord {
   readonly guest?: Pick<VolumeSlot, 'service' | 'stack'> | undefined
   /** when a task last used the volume (RFC 3339); empty if no task is known to have used it */
   readonly usedAt: string
-  /** -1 if unknown */
+  /** the volume's size; -1 if unknown */
   readonly sizeBytes: number
   readonly copies: readonly VolumeCopy[]
   /** outdated volumes of this name on other nodes, which still have to be renamed */
@@ -120,7 +120,7 @@ export interface VolumeProblem {
   /** Set if the copy needed a longer pause than `maxPauseMs`, `count` times in a row. */
   readonly overrun?: { readonly count: number; readonly maxPauseMs: number }
   readonly message: string
-  /** RFC 3339 */
+  /** the time of the problem (RFC 3339) */
   readonly at: string
 }
 

@@ -72,7 +72,9 @@ function releaseObjects(view: StoreView, release: Release, transaction: Transact
   return [{ ...auditedObject(view, release, 'create'), Values }, ...planned]
 }
 
-/** Completes an object that a client's request names with its id, name and stack from the store. For a container, adds its task. */
+/**
+ * Looks up an object that a client's request names, and returns it with its id, name and stack. For a container, its task is returned too.
+ */
 export function identified(view: StoreView, named: AuditedObject): readonly AuditedObject[] {
   const { Kind, Change } = named
   const reference = named.ID ?? named.Name
@@ -147,7 +149,7 @@ function compare(before: Fields, after: Fields, path: string, paths: string[]): 
     const [old, next] = [own(before, field), own(after, field)]
     if (old === next) continue
     const place = isMap || !/^\w+$/.test(field) ? `${path}[${field}]` : path === '' ? field : `${path}.${field}`
-    // In a map, an empty value differs from an absent one.
+    // `specsEqual` is not used for a map's entries, because there an empty value differs from an absent one.
     if (isMap) paths.push(place)
     else if (field === 'Env') compareVariables(old, next, place, paths)
     else if (isRecord(old) || isRecord(next))
@@ -167,7 +169,7 @@ function compareVariables(before: unknown, after: unknown, path: string, paths: 
   for (const name of changed) paths.push(name === '' ? path : `${path}[${name}]`)
 }
 
-/** An element that does not start with a normal `NAME=` may be a secret pasted by mistake, so it is grouped under the name ''. */
+/** Groups environment entries by variable name. An entry without a normal `NAME=` may be a pasted secret, so it gets the name ''. */
 function variables(list: unknown): ReadonlyMap<string, string> {
   const byName = new Map<string, string>()
   for (const item of Array.isArray(list) ? list.map(String) : []) {
@@ -182,9 +184,9 @@ function variables(list: unknown): ReadonlyMap<string, string> {
 type Values = Readonly<Record<string, string>>
 
 /**
+ * The recorded values that differ between the two versions of an object; undefined if none does.
  * @param before undefined for a new object
  * @param after undefined for a removed object
- * @returns undefined if none of the listed values has changed
  */
 function newValues(before: StoreObject | undefined, after: StoreObject | undefined): Values | undefined {
   const kind = (after ?? before)?.kind

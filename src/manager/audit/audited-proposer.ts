@@ -1,5 +1,5 @@
-// Adds a record to each transaction of a request. The store applies both or neither, so a change has exactly one record, however often the
-// request is repeated and whichever leader commits it.
+// Adds an audit record to each transaction of a request. The store applies both or neither, so a change has exactly one record, however
+// often the request is repeated and whichever leader commits it.
 
 import { type AuditedObject, type AuditRecord, type IdentifiedRecord, storedRecord, userName } from '../../api/audit.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
@@ -11,7 +11,7 @@ import type { Change, Proposer, StoreView } from '../store/types.ts'
 import { changedObjects, isBookkeeping } from './audited-objects.ts'
 
 export interface AuditedRequest {
-  /** the same in every attempt of the request; consists of letters and digits */
+  /** the request's id, which is the same in every attempt; it consists of letters and digits */
   readonly id: string
   readonly caller: Caller
   readonly action: Action
@@ -21,7 +21,7 @@ export interface AuditedRequest {
 
 export interface AuditedProposerOptions {
   readonly request: AuditedRequest
-  /** the whole store, whatever the caller may see */
+  /** the whole store, including the objects that the caller may not see */
   readonly view: StoreView
   readonly clock: Pick<Clock, 'wallMs'>
   /** Called after each applied transaction. `isStored` is false if the record was not stored, because some manager is too old for it. */

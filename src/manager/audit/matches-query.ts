@@ -3,7 +3,7 @@
 import type { AuditedObject, AuditRecord } from '../../api/audit.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 
-/** A record must match each field, and one value of each list that is not empty. */
+/** A filter for audit records. A record must lie in the time range, and match one value of each list that is not empty. */
 export interface AuditQuery {
   readonly sinceMs: number
   readonly untilMs: number

@@ -11,12 +11,12 @@ function weightOf({ json }: Audit): number {
   return Math.ceil(json.length / USUAL_BYTES)
 }
 
-/** The order in which records were committed. Those of one entry are ordered by id. */
+/** Compares records by the order in which they were committed. The records of one Raft entry are ordered by id. */
 export function compareRecords(a: Audit, b: Audit): number {
   return a.meta.version - b.meta.version || compareText(a.id, b.id)
 }
 
-/** Tracks the total weight of each share incrementally, so that trimming reads only the oldest records. */
+/** Tracks the total weight of each share incrementally, so that trimming need not read the whole log. */
 export class Shares {
   readonly #weights = new Map<string, number>()
   #total = 0

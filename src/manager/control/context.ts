@@ -13,11 +13,9 @@ export interface ControlContext {
   readonly proposer: Proposer
   readonly clock: Clock
   readonly random: Random
-  /**
-   * id for the object that this request creates: the same in every attempt, so that repeated requests create one object
-   */
+  /** the id for the object that this request creates; it is the same in every attempt, so that repeated requests create one object */
   readonly objectId: string
-  /** state that all attempts of one remove request share; undefined if the request is attempted only once */
+  /** what the attempts of one remove request remember between them; undefined if the request is attempted only once */
   readonly removal?: Removal
   /** the caller's rights, which the proposer enforces; undefined means admin rights */
   readonly rights?: Rights

@@ -131,7 +131,7 @@ function overviewService(view: StoreView, service: Service): OverviewService {
   }
 }
 
-/** A port in host mode may have no number before a task gets one from its node. */
+/** Shows `*` for a port in host mode without a number: each task gets its number from its node. */
 function portText({ PublishedPort, TargetPort = 0, Protocol }: PortConfig): string {
   return `${PublishedPort || '*'}:${TargetPort}/${Protocol || 'tcp'}`
 }

@@ -71,10 +71,7 @@ export async function removeUnused(context: ControlContext, kind: Kind, input: s
 export const SECRET_FILTERS = ['names', 'name', 'id', 'label']
 export const CONFIG_FILTERS = ['name', 'id', 'label']
 
-/**
- * Lists objects that match any of the filters `names` (full name), `name` (beginning of the name) and `id`, and all
- * filters for labels.
- */
+/** Lists the objects that match all label filters, and at least one of `names` (full name), `name` (name prefix) and `id`. */
 export function listSecretsOrConfigs<K extends Kind>(
   view: StoreView,
   kind: K,

@@ -15,13 +15,13 @@ import { hasEnded, isLive, isOlder } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 
 export interface WhyOptions {
-  /** wall time */
+  /** the current wall time */
   readonly nowMs: number
-  /** maximum number of events */
+  /** the maximum number of events in the history */
   readonly limit: number
 }
 
-/** `web.2`, or `web.host` for a global service. */
+/** The name of the task's slot: `web.2`, or `web.host` for a global service. */
 export function slotName(view: StoreView, task: Task): string {
   return `${task.serviceName}.${task.slot > 0 ? task.slot : nodeName(view, task.nodeId)}`
 }
@@ -34,7 +34,7 @@ export function newestEvents(events: readonly WhyEventJson[], limit: number): re
 
 /** The tasks that changed last, at most `limit` of them. The newest `limit` events all belong to these tasks. */
 export function newestTasks(tasks: readonly Task[], limit: number): readonly Task[] {
-  // Only the newest tasks are kept in order, because a service may have tens of thousands of tasks.
+  // Only the newest `limit` tasks are sorted, because a service may have tens of thousands of tasks.
   const newest: Task[] = []
   for (const task of tasks) {
     if (newest.length >= limit && lastChange(task) <= lastChange(newest.at(-1)!)) continue
@@ -45,7 +45,7 @@ export function newestTasks(tasks: readonly Task[], limit: number): readonly Tas
   return newest
 }
 
-/** The time of the last change, including changes of the status. */
+/** When the task or its status last changed. */
 function lastChange({ meta }: Task): string {
   return meta.updatedAt
 }
@@ -62,8 +62,8 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
   if (task.placement) events.push(event(task.placement.at, 'scheduler', placementText(view, task)))
   const { state, timestamp } = task.status
   const toldToStop = !isLive(task)
-  // An ended task gets no event `told to stop`: the time of that request is not stored. Also, a task that ended by
-  // itself has the same desired state as a stopped one.
+  // An ended task gets no event `told to stop`, because the time of that request is not stored, and because a task that ended by itself has
+  // the same desired state as a stopped one.
   if (toldToStop && !hasEnded(task)) {
     events.push(event(task.meta.updatedAt, 'orchestrator', `told to stop: ${whyStopped(view, task)}`))
   }
@@ -159,7 +159,6 @@ export function placementText(view: StoreView, task: Task): string {
   return `placed on ${nodeName(view, task.nodeId)}: ${considered}, ${left}; ${fit > 1 ? chosen : 'no other would do'}`
 }
 
-/** The task that replaced this one. */
 export function successorOf(view: StoreView, task: Task): Task | undefined {
   const slot = task.slot > 0 ? view.tasksOfSlot(task.serviceId, task.slot) : view.tasksOfNode(task.nodeId)
   const after = slot.filter((one) => one.origin?.predecessorId === task.id)
@@ -191,7 +190,10 @@ function whyRemoved(service: Service, task: Task): string {
   return task.slot > 0 ? 'the service was scaled down' : 'the service does not run on that node any more'
 }
 
-/** The task's error, prefixed with its cause; empty if it has neither. */
+/**
+ * The task's error, prefixed with its cause; empty if it has neither. A health check's output needs no redaction here, because a restricted
+ * caller's view has removed it.
+ */
 export function errorOf({ status }: Task): string {
   return withCause(status.error, status.cause, 'with-output')
 }

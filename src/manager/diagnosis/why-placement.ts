@@ -22,7 +22,7 @@ import { nodeName } from '../volumes/volume-texts.ts'
 
 const MAX_CANDIDATES = 50
 
-/** Whether the task only lacks a node. */
+/** Whether the task should run, and waits for the scheduler to assign it. */
 export function awaitsNode(task: Task): boolean {
   return task.status.state === 'pending' && isLive(task)
 }

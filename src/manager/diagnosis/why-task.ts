@@ -140,7 +140,7 @@ function afterEnd(view: StoreView, service: Service | undefined, task: Task, slo
   return `it is not replaced: ${restText(task)}`
 }
 
-/** Why the restart policy does not restart the task. */
+/** Why the restart policy does not restart the task, as a text for users. */
 export function restText(task: Task): string {
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
   if (condition === 'none') return 'the restart condition is none'

@@ -5,7 +5,7 @@ import type { Channel } from '../../api/objects.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 
-/** Writes nothing if the channel is gone, or has these values already. */
+/** Applies `change` to the stored channel. Nothing is written if the channel is gone, or already has these values. */
 export async function changeChannel(
   context: Pick<LoopOptions, 'view' | 'proposer'>,
   id: string,

@@ -72,7 +72,7 @@ function json(body: object): Content {
   return { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
 }
 
-/** Slack interprets no markup, mention or link in `plain_text`. The outer `text` is for push notifications. */
+/** Slack interprets no markup, mention or link in `plain_text`. The top-level field `text` is what push notifications show. */
 function slackBody(title: string, message: Message): object {
   const entities = (text: string): string =>
     text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
@@ -86,7 +86,7 @@ function slackBody(title: string, message: Message): object {
   }
 }
 
-/** Discord shows no markup or link in a code block, which only backticks can end. */
+/** The text goes into a code block, where Discord renders no markup or link. Backticks are escaped, because they could end the block. */
 function discordBody(title: string, message: Message): object {
   const text = chatText(message, DISCORD_BYTES, (part) => part.replace(/`/g, escapeUnits))
   return {
@@ -96,10 +96,10 @@ function discordBody(title: string, message: Message): object {
   }
 }
 
-/** room for the last line, which counts what is left out */
+/** The bytes reserved for a chat message's last line, which says how many alerts were left out. */
 const FOOTER_BYTES = 120
 
-/** "prod: 2 new problems, 1 resolved, 3 still open" */
+/** The title of a chat message, such as "prod: 2 new problems, 1 resolved, 3 still open". */
 function chatTitle(clusterName: string, { kind, alerts, leftOut }: Message): string {
   if (kind === 'test') return `${clusterName}: test`
   const count = (state: DescribedAlert['state']): number => alerts.filter((alert) => alert.state === state).length
@@ -179,7 +179,7 @@ export interface AlertmanagerBody {
   readonly truncatedAlerts: number
 }
 
-/** Go's zero time */
+/** Go's zero time, which Alertmanager sends as `endsAt` of a firing alert. */
 const NO_END = '0001-01-01T00:00:00Z'
 
 function alertmanagerBody({ name, clusterName }: ChannelSettings, message: Message): AlertmanagerBody {

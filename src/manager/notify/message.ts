@@ -22,7 +22,7 @@ export interface Message {
   readonly kind: 'news' | 'reminder' | 'test'
   /** all alerts of the channel, critical ones first */
   readonly alerts: readonly DescribedAlert[]
-  /** number of problems beyond the channel's limit of alerts */
+  /** how many problems have no alert, for example because the channel has reached its limit of alerts */
   readonly leftOut: number
 }
 
@@ -42,7 +42,7 @@ export function dueMessage(channel: Channel, watch: ProblemWatch, wallMs: number
   }
 }
 
-/** A channel that is limited to some stacks sees no more of other stacks than a viewer of those stacks would. */
+/** For a channel that is limited to some stacks, hides the names that a viewer of those stacks may not see. */
 export function redactedMessage(view: StoreView, { stacks }: Channel, message: Message): Message {
   if (stacks.length === 0) return message
   const shown = (cause: string): string => redactNames(view, { role: 'viewer', stacks }, cause)
@@ -59,7 +59,7 @@ export function afterDelivery(channel: ChannelRecord, { kind }: Message, wallMs:
   }
 }
 
-/** A webhook also gets a message that resolves the test alert, so that no incident stays open. */
+/** The messages of a test. A webhook also gets a message that resolves the test alert, so that no incident stays open. */
 export function testMessages({ name, type }: Channel, wallMs: number): readonly Message[] {
   const alert: DescribedAlert = {
     id: alertId(`test/${name}`),

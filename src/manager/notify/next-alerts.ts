@@ -8,9 +8,9 @@ import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { type LastingProblem, type ProblemWatch, SETTLE_MS } from './problem-watch.ts'
 
-/** A change waits this long, so that changes with the same cause are sent in one message. */
+/** A new or resolved problem waits this long, so that problems with the same cause are sent in one message. */
 const GATHER_MS = 5_000
-/** With these limits, a channel with the maximum number of alerts fits into one transaction. */
+/** Size limits for an alert's texts. With them, a channel with the maximum number of alerts fits into one transaction. */
 const NAME_BYTES = 128
 const SUMMARY_BYTES = 300
 

@@ -18,7 +18,7 @@ import type { Sender } from './sender.ts'
 
 export interface NotifierOptions extends Omit<LoopOptions, 'random'> {
   readonly send: Sender
-  /** what is wrong now */
+  /** returns the cluster's current problems */
   readonly problems: () => Promise<readonly ProblemJson[]>
   /** Asks a quorum whether this manager still leads. */
   readonly stillLeads: () => Promise<boolean>
@@ -69,7 +69,7 @@ export class Notifier {
     }
   }
 
-  /** Starts to serve each channel that is not busy, and returns the delay until the next call. */
+  /** Starts sending what is due on each channel that is not busy, and returns the delay until the next call. */
   #look(scope: Scope): number {
     const { view } = this.#options
     const channels = view.list('channel')
@@ -142,7 +142,9 @@ export class Notifier {
     return waitMs(channel, clock.nowMs() - (this.#attemptsMs.get(channel.id) ?? -Infinity), clock.wallMs())
   }
 
-  /** Retries as long as this manager leads: if a delivery is not recorded, the message would be sent again. */
+  /**
+   * Stores a change of the channel. It retries as long as this manager leads, because a delivery that is not recorded would be repeated.
+   */
   async #store(id: string, change: (channel: Channel) => Partial<ChannelState>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {

@@ -20,7 +20,7 @@ interface Pace {
 const URGENT_INTERVAL_MS = 60_000
 const BURST = 10
 const USUAL: Pace = { intervalMs: 300_000 }
-/** ntfy.sh accepts 250 messages a day, and then refuses even urgent ones. This rate allows at most 221. */
+/** ntfy.sh accepts 250 messages a day, and then refuses even urgent ones. This rate allows at most 221 a day. */
 const NTFY: Pace = { intervalMs: 420_000, reserve: 5 }
 
 export function hasTurn(channel: Paced, wallMs: number): boolean {
@@ -88,7 +88,7 @@ export function waitMs({ type, periodMs, outcome }: Channel, sinceAttemptMs: num
   const { failures = 0, retryAtMs = 0 } = outcome ?? {}
   const retryMs = backoffMs(RETRY_MS, failures - 1)
   const pauseMs = failures === 0 ? periodMs : type === 'heartbeat' ? Math.min(periodMs, retryMs) : retryMs
-  // Ignore a longer wait, which can only come from a wrong clock.
+  // Ignore a stored Retry-After time beyond the maximum, because it can only come from a wrong clock.
   const askedMs = retryAtMs - wallMs > LONGEST_RETRY_AFTER_MS ? 0 : retryAtMs - wallMs
   return Math.max(0, pauseMs - sinceAttemptMs, askedMs)
 }

@@ -36,14 +36,14 @@ export function alertId(key: string): string {
 }
 
 export class ProblemWatch {
-  /** by alert id, in the order of the last list */
+  /** the problems that were seen, by alert id, in the order of the last observed list */
   #seen = new Map<string, SeenProblem>()
   #lastMs: number | undefined
   /** for how long `observe` has been getting complete problem lists without interruption */
   #watchedMs = 0
 
   /**
-   * @param nowMs monotonic
+   * @param nowMs the monotonic time
    * @param isComplete false while the list may lack problems; no problem ends meanwhile
    */
   observe(problems: readonly ProblemJson[], nowMs: number, isComplete: boolean): void {

@@ -2,7 +2,7 @@
 
 export interface ChannelRequest {
   readonly method: 'GET' | 'POST'
-  /** without credentials, which are in the headers */
+  /** the receiver's URL without its credentials, which are in the headers */
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: string
@@ -13,5 +13,5 @@ export type SendResult =
   /** `error` is stored, logged and shown, so it must not contain the address. `retryAfterMs` is 0 unless the receiver has named a time. */
   | { readonly kind: 'failed'; readonly error: string; readonly retryAfterMs: number }
 
-/** Never rejects, and ends within a time limit or when the signal aborts. */
+/** Sends the request. The promise never rejects, and resolves within a time limit or when the signal aborts. */
 export type Sender = (request: ChannelRequest, signal: AbortSignal) => Promise<SendResult>

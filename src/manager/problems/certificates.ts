@@ -12,10 +12,10 @@ import { toSecond } from '../volumes/volume-texts.ts'
 import { command } from './problem.ts'
 
 const DAY_MS = 24 * 3_600_000
-/** A problem is reported after this many failed orders, which takes about a minute. */
+/** A certificate's problem is reported after this many failed ACME orders, which take about a minute. */
 const FAILED_ORDERS = 3
 const USER_WARNING_MS = 14 * DAY_MS
-/** A certificate with a shorter lifetime is meant to expire, so it causes no warning. */
+/** A user's certificate with a lifetime below this is meant to expire, so it causes no warning. */
 const LASTING_USER_MS = 30 * DAY_MS
 
 export function webCertificateProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {

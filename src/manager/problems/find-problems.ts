@@ -20,7 +20,7 @@ import { releaseProblems, updateProblem } from './updates.ts'
 import { volumesInTrouble } from './volumes.ts'
 
 /**
- * Critical problems come first, then the oldest. Each key appears once.
+ * Lists the problems: critical ones first, then the oldest. Each key appears once.
  * @param view with a restricted caller's view, only that caller's problems are listed
  */
 export function* findProblems(view: StoreView, facts: ProblemFacts): Steps<readonly ProblemJson[]> {
@@ -29,7 +29,7 @@ export function* findProblems(view: StoreView, facts: ProblemFacts): Steps<reado
 
 /**
  * The list of problems, with totals of nodes, services and tasks that leave out jobs. The store may change whenever this generator yields,
- * but each service is evaluated without a pause.
+ * but it never yields while it evaluates one service.
  * @param stacks if given, only problems of these stacks are listed; a missing leader is always listed
  */
 export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): Steps<StatusJson> {

@@ -90,10 +90,13 @@ function timeOf(wallMs: number | undefined): string {
   return wallMs === undefined ? '' : formatTime(wallMs)
 }
 
-/** A run counts as hanging after it has outlasted this many due times. Outlasting one now and then is normal. */
+/** A run counts as hanging when it still runs after this many later runs were due. One such overlap now and then is normal. */
 const DUE_TIMES = 3
 const LEAST_MS = 60_000
-/** After a run has lasted this long, one missed due time is enough. Otherwise a nightly job would hang for three nights. */
+/**
+ * After a run has lasted this long, it counts as hanging as soon as one later run was due. Otherwise a hanging nightly job would be
+ * reported only after three nights.
+ */
 const LONG_MS = 3_600_000
 
 function hangingRun(view: StoreView, job: Service, nowMs: number): Finding | undefined {
@@ -142,7 +145,7 @@ function outlasting(view: StoreView, job: Service, run: JobRun, runsMs: number):
 function neverEnding({ spec, runs }: Service): Hang | undefined {
   const started = (runs?.history ?? []).filter(({ iteration }) => iteration !== undefined)
   const isReplaced = ({ outcome, startedMs = 0, endedMs = 0 }: JobRun, at: number): boolean => {
-    // A run was replaced if the next one became due during it. The newest run has no next one until its tasks have stopped.
+    // A run was replaced if the next one became due during it. For the newest run, no next one is recorded until its tasks have stopped.
     const { dueMs = startedMs } = started[at + 1] ?? {}
     return outcome === undefined || (outcome === 'stopped' && dueMs >= startedMs && dueMs <= endedMs)
   }

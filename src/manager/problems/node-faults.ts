@@ -34,7 +34,7 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreVie
   keys,
 }
 
-/** These problems are reported for the service that publishes the port, not for the node. */
+/** Codes of data plane problems that are reported for the service that publishes the port, not for the node. */
 const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
 
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
@@ -55,7 +55,8 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
 
 function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView): Fault | undefined {
   const isDrained = spec.Availability === 'drain'
-  // A drained node's engine fault matters only while tasks remain there. That is unknown for an older worker, which has no `EngineOutage`.
+  // A drained node's engine fault matters only while tasks remain there. For an older worker, which reports no `EngineOutage`, it is
+  // unknown whether any remain.
   const holdsDrain = isDrained && description.EngineOutage !== undefined && wholeView(view).tasksOfNode(id).some(mayRun)
   if (!description.EngineProblem || (isDrained && !holdsDrain)) return undefined
   return {
@@ -157,7 +158,10 @@ function backup({ description: { BackupProblem } }: Node): Fault | undefined {
 const addressOf = (node: Node): string => node.dataPathAddress || node.status.address
 const familyOf = (node: Node): string => (addressOf(node).includes(':') ? 'IPv6' : 'IPv4')
 
-/** The cluster's address family is that of most nodes; in a tie, that of the node with the lowest number. */
+/**
+ * Reports nodes whose address has another family than the cluster's. They can join, but the kernel has no tunnels between IPv4 and IPv6.
+ * The cluster's family is that of most nodes; in a tie, that of the node with the lowest number.
+ */
 function otherFamilies(view: StoreView, present: readonly Node[]): readonly ProblemJson[] {
   const nodes = present.filter((node) => addressOf(node) !== '')
   const [six, four] = ['IPv6', 'IPv4'].map((family) => nodes.filter((node) => familyOf(node) === family))
@@ -187,7 +191,10 @@ export function memoryProblems(view: StoreView, nowMs: number): readonly Problem
   })
 }
 
-/** Also checks the tasks' statuses, because a node may be too old to report a shortage, or unable to read its kernel's log. */
+/**
+ * Reports a node that is out of memory; a task that reaches its own limit does not count. The tasks' statuses are checked besides the
+ * node's report, because a node may be too old to report a shortage, or unable to read its kernel's log.
+ */
 export function memoryShortage(view: StoreView, { id, description }: Node, nowMs: number): Finding | undefined {
   const reported = description.MemoryShortage
   const killed = wholeView(view)
@@ -242,7 +249,10 @@ export function clockProblems(view: StoreView): readonly ProblemJson[] {
   })
 }
 
-/** The node with the median clock. Of two in the middle, the one whose clock is closer to the leader's. */
+/**
+ * The node with the median clock, with which the others are compared, because the leader's own clock may be the wrong one. Of two nodes in
+ * the middle, it is the one whose clock is closer to the leader's.
+ */
 function usualNode(nodes: readonly Node[]): Node {
   const sorted = nodes.toSorted((a, b) => aheadMs(a) - aheadMs(b))
   const [low, high] = [sorted[Math.floor((sorted.length - 1) / 2)]!, sorted[Math.floor(sorted.length / 2)]!]

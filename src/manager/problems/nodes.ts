@@ -11,7 +11,7 @@ import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
 
-/** After an election, every node is unknown for a moment. */
+/** A node's state may be `unknown` for this long before it is reported, because every node has that state just after an election. */
 const UNKNOWN_MS = 10_000
 /** A promotion may take this long, because the new manager has to catch up with the Raft log. */
 const PROMOTION_MS = 60_000
@@ -73,7 +73,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (node.status.state !== 'unknown') return []
     if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
     if (isSpared(node)) return [ofNode(node, 'absent', silent(view, node))]
-    // Skip a node that has never connected, which has no status message.
+    // An empty status message means that the node has never connected. Such a node is not reported.
     const isLate = node.status.message !== '' && ageMs(parseTime(node.meta.updatedAt), facts.nowMs) > UNKNOWN_MS
     return isLate ? [ofNode(node, 'absent', silent(view, node))] : []
   })

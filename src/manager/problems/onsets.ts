@@ -7,7 +7,7 @@ import type { StoreView } from '../store/types.ts'
 
 const FORGET_AFTER_MS = 24 * 3_600_000
 
-/** After a longer gap between two checks, a slot may have served in between. */
+/** A remembered outage is forgotten after this long without a check, because the slot may have served in between. */
 const OUTAGE_GAP_MS = 5 * 60_000
 
 const OF_STORE = new WeakMap<StoreView, Onsets>()
@@ -24,7 +24,7 @@ export class Onsets {
     return onsets
   }
 
-  /** The slots from the last call of `noteOutage`, unless that call is too long ago. */
+  /** The service's slots that were down at the last call of `noteOutage`; undefined if none was, or that call is too long ago. */
   outage(serviceId: string, nowMs: number): ReadonlySet<string> | undefined {
     const known = this.#outages.get(serviceId)
     return known && nowMs - known.seenMs < OUTAGE_GAP_MS ? known.slots : undefined

@@ -66,7 +66,7 @@ function breaksAmong(nodes: readonly Node[]): readonly Break[] {
   return reporting.flatMap((node) =>
     (node.dataPath?.brokenPaths ?? []).flatMap(({ nodeId, ...path }): readonly Break[] => {
       const other = byId.get(nodeId)
-      // A node that the leader cannot reach either is probably switched off.
+      // Skip a path to a node that the leader cannot reach either, because that node is probably switched off.
       return other?.status.state === 'ready' ? [{ ...path, ends: [node, other] }] : []
     }),
   )
@@ -102,7 +102,7 @@ function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Fin
   }
 }
 
-/** Describes the worst fault. The next one is shown after that one is repaired. */
+/** Describes only the worst fault among the broken paths. A lesser fault is shown once the worst is repaired. */
 function diagnosis(node: Node, name: string, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> {
   const dead = breaks.filter(({ mtu }) => mtu === 0)
   if (dead.some(({ encrypted }) => !encrypted))

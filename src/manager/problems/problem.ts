@@ -13,29 +13,35 @@ import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Onsets } from './onsets.ts'
 
-/** What the list needs besides the store. */
+/** The inputs of the problem list that are not in the store. */
 export interface ProblemFacts {
-  /** wall time */
+  /** the current wall time */
   readonly nowMs: number
   /** false: this manager reaches no leader, so its store may be outdated */
   readonly hasLeader: boolean
-  /** Whether this manager reaches another one. A follower knows this only of the leader. */
+  /** Whether this manager reaches the given manager. A follower knows only whether it reaches the leader. */
   readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
   /** Remembers when problems began. Without it, `Since` of a long crash loop is only the oldest failure that the store still has. */
   readonly onsets?: Onsets
 }
 
-/** A problem without the fields that follow from its object. */
+/** A problem without the fields that identify the affected object. */
 export type Finding = Omit<ProblemJson, 'Key' | 'Object' | 'Stack'>
 
-/** Texts are redacted as for a viewer, whoever reads the list, because they are also sent to chat rooms. */
+/**
+ * The rights with which a problem's texts are redacted. They are a viewer's for every reader, because the texts are also sent to chat
+ * rooms.
+ */
 export const VIEWER: Rights = { role: 'viewer' }
 
 /** How long the list shows an incident that the cluster has already repaired, such as an update that it has rolled back. */
 const NOTICE_MS = 3_600_000
 const MAX_CAUSE_LENGTH = 400
 
-/** A service has at most one problem, so its key stays the same when the kind of problem changes. */
+/**
+ * Makes the finding a problem of the service. A service has at most one problem, so the key stays the same when the kind of problem
+ * changes.
+ */
 export function ofService(view: StoreView, service: Service, finding: Finding): ProblemJson {
   const { Name = '', Labels } = service.spec
   // Find the values to redact in the stored spec, because a restricted caller's view has already hidden them in `service.spec`.

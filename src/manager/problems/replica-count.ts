@@ -49,7 +49,10 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
   }
 }
 
-/** Servers also exit with 0, for example on SIGTERM. So exit code 0 means "finished" only if a spec says that the task is meant to end. */
+/**
+ * Whether the slot's work is done. Servers also exit with 0, for example on SIGTERM, so that exit code counts only if a spec says that the
+ * task is meant to end.
+ */
 function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
   if (last.status.state !== 'complete' || last.status.cause?.EndedByNode || shouldRestart(service, last, slotTasks))
     return false
@@ -57,7 +60,9 @@ function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: r
   return awaitedToComplete(view.list('service')).has(service.spec.Name ?? '')
 }
 
-/** A cache. The list can be its key, because the store returns the same array until a service changes. */
+/**
+ * The cache of `awaitedToComplete`. The list of services can be its key, because the store returns the same array until a service changes.
+ */
 const AWAITED = new WeakMap<readonly Service[], ReadonlySet<string>>()
 
 /** The names of the services whose completion others wait for. */

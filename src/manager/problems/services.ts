@@ -103,7 +103,7 @@ function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSl
   return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
 }
 
-/** The tasks count as running, but clients of the published port are refused. */
+/** Reports a task that counts as running but does not listen on its published port, so that clients are refused. */
 function notListening(view: StoreView, { id, spec }: Service): Finding | undefined {
   const published = targetPorts(spec.EndpointSpec)
   const isDeaf = (task: Task): boolean =>
@@ -145,7 +145,7 @@ const ADVICE_BY_STATUS: Readonly<Record<number, string>> = {
 export function routeProblems(view: StoreView): readonly ProblemJson[] {
   return [...routeErrors(wholeView(view))].flatMap(([name, [worst, ...others]]) => {
     const service = view.byName('service', name)
-    // A user who scales a service to 0 knows that it does not answer.
+    // A service that is scaled to 0 is not reported, because its user knows that it does not answer.
     if (!worst || !service?.httpRole || service.spec.Mode?.Replicated?.Replicas === 0) return []
     const { Status, Since } = worst.json
     const hangs = Status === CLIENT_LEFT

@@ -15,7 +15,7 @@ import { isDown } from '../tasks/slots.ts'
 export type EvaluatedSlot = SlotCondition<Task> & { readonly tasks: readonly Task[] }
 export type CrashLoop = Extract<EvaluatedSlot, { readonly kind: 'failing' }>
 
-/** Leaves out slots that are being removed, and the earlier runs of a job. */
+/** The condition of each slot of the service. Slots that are being removed, and the earlier runs of a job, are left out. */
 export function slotConditions(view: StoreView, service: Service, nowMs: number): readonly EvaluatedSlot[] {
   const observation = { nowMs, isNodeDown: (id: string) => isDown(view.get('node', id)) }
   return slotTasks(view, service).map((tasks) => Object.assign(slotCondition(tasks, observation), { tasks }))

@@ -1,5 +1,5 @@
-// Decides whether a caller who is not an admin may make a change. It checks the object that would be stored, so the kind of request does
-// not matter. Pure.
+// Decides whether a caller who is not an admin may make a change. The rules look at the object that would be stored, so it does not matter
+// which request makes the change. Pure.
 
 import { isDeepStrictEqual } from 'node:util'
 import { namedVolumes } from '../../api/kinds/groups.ts'
@@ -91,7 +91,8 @@ export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, s
   const added = without(violations, before)
   if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
   const lock = violations.find(isLocking)
-  // A rollback must not drop a label that only an admin may set, because it may limit a privilege, such as the role of a Docker socket.
+  // A rollback must not drop a label that only an admin may set. Such a label may restrict a privilege, as the role of a Docker socket
+  // does.
   const losesLimit = without(before, violations).some(({ rule }) => rule === 'label')
   if (lock && (update.kind === 'deploy' || losesLimit))
     throw forbidden(wanted, lock, {

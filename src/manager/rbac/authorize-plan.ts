@@ -29,12 +29,12 @@ export function authorizePlan(
   const check = (action: PlannedAction): void => {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
-    // Removals are checked only for services. If the client may not remove an unused network, secret or config, it just skips it.
+    // Removals are checked only for services. A client that may not remove an unused network, secret or config skips that removal.
     if (Action === 'remove' && stored?.kind === 'service') authorizeRemoval(whole, asker, stored)
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
       authorizeWanted(whole, asker, wanted(action), stored)
   }
-  // Report other refusals first, so that no admin grants an exception to a stack that would fail anyway.
+  // Refusals that a stack exception could lift are reported last, so that no admin grants an exception to a stack that would fail anyway.
   let allowable: Error | undefined
   for (const action of actions) {
     try {
@@ -75,7 +75,7 @@ export function wantedObjects(
 
 type PayloadOf = (kind: 'secret' | 'config', base: string | undefined) => { readonly name: string; readonly id: string }
 
-/** The spec with the ids of the objects that exist already. */
+/** The service's spec with the ids of those of its networks, secrets and configs that exist already. */
 function resolvedSpec(view: StoreView, { Spec, Secrets, Configs }: WantedService, payloadOf: PayloadOf): ServiceSpec {
   const spec = withReferences(Spec, {
     secrets: Secrets.map((reference) => {

@@ -18,7 +18,7 @@ const CREDENTIAL_NAME =
 /** Matches password hashes, URLs with a login, password assignments, HTTP credentials, routing rules that test for one, and keys. */
 const CREDENTIAL_VALUE =
   /\$(2[abxy]?|apr1|[156y]|argon2\w*)\$|\{S?SHA\}|:\/\/[^\s/@]{1,512}@|(pass(word|wd)?|pwd|secret|token|key)=|\b(bearer|basic) [\w+/=.-]{8}|\b(Headers?|Query)(Regexp)?\(|PRIVATE KEY-|SWM(TKN|KEY)-/i
-/** Any driver can define an option for a password, so only known options are shown. */
+/** The driver options whose values are shown. All others are hidden, because any driver can define an option for a password. */
 const HARMLESS_OPTION =
   /^(type|device|size|max-size|max-file|max-buffer-size|mode|compress|tag|labels|encrypted|parent|com\.docker\.network\..*)$/
 
@@ -26,7 +26,10 @@ export function seesEnvironment(rights: Rights): boolean {
   return hasRole(rights, 'deployer')
 }
 
-/** The spec as a caller with these rights reads it. Every name stays, and each hidden value is HIDDEN. */
+/**
+ * The spec as a caller with these rights reads it. All names of variables, labels and options stay, and each hidden value is replaced by
+ * HIDDEN.
+ */
 export function shownSpec(spec: ServiceSpec, rights: Rights): ServiceSpec {
   return rights.role === 'admin' ? spec : inService(spec, hiding(rights))
 }
@@ -47,7 +50,7 @@ export function shownDriver(driver: Driver): Driver {
   return inDriver('', driver, hideCredential)
 }
 
-/** The values that `shownSpec` hides, which an error text may repeat. */
+/** The values that `shownSpec` hides. They must also be removed from error texts that quote them. */
 export function hiddenValues(spec: ServiceSpec, rights: Rights): readonly string[] {
   const hide = hiding(rights)
   const values: string[] = []

@@ -33,7 +33,9 @@ import {
 } from './hidden-values.ts'
 import { shownOrderText, withoutValues } from './shown-texts.ts'
 
-/** How each kind is redacted. A function may depend only on the rights that `copiesFor` checks, because those select the cache. */
+/**
+ * How each kind is redacted. The results are cached, so a function may depend only on the rights by which `copiesFor` selects the cache.
+ */
 const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], rights: Rights) => ObjectsByKind[K] } = {
   cluster,
   node,

@@ -6,7 +6,7 @@ import { ACTIONS, type Action, may, type Rights } from '../../api/rbac/rights.ts
 import { SOCKET_ROLE_LABEL } from '../../api/rbac/socket-role.ts'
 import { forbidden } from './rights-of.ts'
 
-/** This advice does not suggest the admin role, because an admin is root on every node. */
+/** The advice for a refused request to the engine. It does not suggest the admin role, because an admin is root on every node. */
 const INSTEAD_OF_ENGINE = `Run login, build and push on your own machine ("${LOCAL_DOCKER} login", or set DOCKER_AUTH_CONFIG); declare containers and volumes in a stack file`
 
 const OF_ENGINE = /^\/(auth|build|commit|containers|images|session|grpc|volumes)\b/

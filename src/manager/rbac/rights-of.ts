@@ -51,7 +51,8 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   const again = `"swarmctl context export ${name}" on a manager makes a new one`
   const cluster = view.cluster()
   const user = userNamed(view, name)
-  // Advise `user create` only if the cluster supports roles. Before that, the command is unavailable and every revocation removes the user.
+  // Advise `user create` only if the cluster supports roles. Without them, the command is unavailable and every revocation removes the
+  // user.
   if (!user && hasFeature(cluster, 'rbac')) {
     throw forbidden(
       'revoked',

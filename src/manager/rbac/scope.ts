@@ -33,7 +33,7 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   channel: () => false,
 }
 
-/** @param view of the whole store */
+/** @param view the whole store */
 export function isVisible(view: StoreView, rights: Rights, object: StoreObject): boolean {
   return rights.role === 'admin' || (VISIBLE[object.kind] as Rule<StoreObject>)(object, rights, view)
 }

@@ -23,7 +23,7 @@ import { redacted } from './redacted.ts'
 import { isVisible, seesClaim } from './scope.ts'
 import { redactNames, withoutValues, withShownReasons } from './shown-texts.ts'
 
-/** For requests that read. Its objects are redacted copies, which must never be stored. An admin gets the store itself. */
+/** The view for requests that read. Its objects are redacted copies, which must never be stored. An admin gets the store itself. */
 export function scopedView(view: StoreView, rights: Rights): StoreView {
   const whole = wholeView(view)
   if (rights.role === 'admin') return whole
@@ -35,13 +35,16 @@ export function scopedView(view: StoreView, rights: Rights): StoreView {
   })
 }
 
-/** For requests that write: the same objects as in `scopedView`, but as they are stored. */
+/** The view for requests that write. It has the same objects as `scopedView`, but they are not redacted. */
 export function visibleView(view: StoreView, rights: Rights): StoreView {
   const whole = wholeView(view)
   return rights.role === 'admin' ? whole : new ScopedView(whole, rights, (object) => object)
 }
 
-/** The whole store behind a view, for results that depend on all objects, such as free resources. Pass texts through `redactedText`. */
+/**
+ * The whole store behind a view, for results that depend on all objects, such as free resources. Pass any text that is derived from it
+ * through `redactedText`.
+ */
 export function wholeView(view: StoreView): StoreView {
   return view instanceof ScopedView ? view.whole : view
 }

@@ -15,13 +15,19 @@ import { isVisible } from './scope.ts'
 const TELLING_LENGTH = 6
 /** Matches template errors, in which the rest of the message quotes the template and must be hidden. */
 const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
-/** A cache, because clients poll a release, and its reasons are compared with every revision of their services. */
+/**
+ * The hidden values of each spec. They are cached, because clients poll a release, and its reasons are compared with every revision of
+ * their services.
+ */
 const VALUES = {
   with: new WeakMap<ServiceSpec, readonly string[]>(),
   without: new WeakMap<ServiceSpec, readonly string[]>(),
 }
 
-/** @param spec of the service or task that the text is about */
+/**
+ * Removes the spec's hidden values from a text that may quote them.
+ * @param spec the spec of the service or task that the text is about
+ */
 export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): string {
   if (text === '') return text
   let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
@@ -33,7 +39,10 @@ export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): 
   return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
 }
 
-/** The output of the DNS hook may contain the provider's login, and the path of an ACME server's URL may be a token. */
+/**
+ * Redacts a text about an ACME order. The output of the DNS hook may contain the provider's login, and the path of an ACME server's URL may
+ * be a token.
+ */
 export function shownOrderText(text: string): string {
   return text
     .replace(/(the DNS hook failed).*/s, `$1: ${HIDDEN}`)
@@ -51,7 +60,10 @@ const NAME = /\b((?:services?|task|network|volume|secret|config):? ['"]?)?(\w(?:
 const TASK_NAME = /^([^.]+)\.(\d+|[a-z0-9]{25})(\.|$)/
 const KINDS_WITH_NAMES = ['service', 'network', 'secret', 'config'] as const
 
-/** @param view of the whole store */
+/**
+ * Hides the names and ids of objects that the caller may not see, in texts such as "port 80 is in use by service blog_web".
+ * @param view the whole store
+ */
 export function redactNames(view: StoreView, rights: Rights, text: string): string {
   const { stacks } = rights
   if (stacks === undefined) return text
@@ -110,7 +122,10 @@ export function withShownReasons(view: StoreView, rights: Rights, release: Relea
   })
 }
 
-/** Checks every revision of a service, because a task of any of them may have caused the failure. */
+/**
+ * Removes hidden values from the release's reasons. The values of every revision of a service count, because a task of any revision may
+ * have caused the failure.
+ */
 function withoutQuotedValues(view: StoreView, rights: Rights, release: Release): Release {
   const versions = groupBy(view.revisionsOf(release.stack), ({ spec }) => spec.Name ?? '')
   return withReasons(release, (text, service) => {

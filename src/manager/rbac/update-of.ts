@@ -90,7 +90,10 @@ function spelledOut(image: string): string {
   return `${registryOfImage(image)} ${tagged.replace(/^(docker\.io\/)?(library\/(?!.*\/))?/, '')}`
 }
 
-/** `specsEqual` treats an empty value as absent, but a label or an option can have an effect even with an empty value. */
+/**
+ * Prefixes the values of labels and options, so that none is empty. `specsEqual` treats an empty value as absent, but a label or an option
+ * can have an effect even with an empty value.
+ */
 function exact(value: unknown, field = ''): unknown {
   if (Array.isArray(value)) return value.map((item) => exact(item))
   if (!isRecord(value)) return value

@@ -19,7 +19,7 @@ export function userNamed(view: StoreView, name: string): KnownUser | undefined 
   return view.byName('user', name) ?? stillLabels(view).find((user) => user.name === name)
 }
 
-/** sorted by name */
+/** The users in both stored forms, sorted by name. */
 export function allUsers(view: StoreView): readonly KnownUser[] {
   const labelled = stillLabels(view).filter(({ name }) => !view.byName('user', name))
   return [...view.list('user'), ...labelled].sort((a, b) => compareText(a.name, b.name))

@@ -310,7 +310,7 @@ function clusterInfo(stored: Cluster) {
   }
 }
 
-/** for /info, without the join tokens */
+/** The cluster as /info shows it, without the join tokens. */
 export const encodeClusterInfo = encodedOnce(clusterInfo)
 
 export const encodeSwarm = encodedOnce((stored: Cluster) => ({
@@ -340,7 +340,7 @@ function ipamOptions(given: Readonly<Record<string, string>> = {}): Readonly<Rec
   return Object.fromEntries(all.sort(([a], [b]) => compareText(a, b)))
 }
 
-/** In the format of /networks. `Containers` is empty here; each engine adds its own. */
+/** A network in the format of /networks. `Containers` is empty here; each engine adds its own containers. */
 export const encodeNetwork = encodedOnce(network)
 
 /** For listings since API 1.52, which have no `Containers`. */

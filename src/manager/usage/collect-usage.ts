@@ -56,7 +56,7 @@ export async function collectUsage(
   return answers
 }
 
-/** One node with a wrong answer must not spoil the sums of the others. */
+/** Decodes and validates a node's report, so that one wrong answer does not spoil the sums of the other nodes. */
 function reportOf(bytes: Uint8Array): UsageReport | string {
   const report = decode(bytes) as UsageReport
   try {

@@ -32,7 +32,7 @@ export interface UsagePlan {
   readonly nodes: readonly Node[]
   /** the nodes that pass the filter and may have something to report */
   readonly asked: readonly Node[]
-  /** set if the request is for the total usage of a single node */
+  /** the node, if the request is for the total usage of a single node */
   readonly machine: Node | undefined
 }
 

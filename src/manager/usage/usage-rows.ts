@@ -139,7 +139,7 @@ function nodeName(node: Node): string {
 
 // The extra details of `GET /swarmd/stats` for a single node: which services have reserved its resources, and its disks.
 
-/** @param view the caller's scoped view. The total still includes hidden tasks, as in `why`. */
+/** @param view the caller's scoped view. The reserved total still includes hidden tasks, as in `why`. */
 export function machineJson(view: StoreView, { id }: Node, report: UsageReport | string | undefined): MachineJson {
   const whole = wholeView(view)
   const holding = whole.tasksOfNode(id).filter((task) => occupiesNode(task) || keepsRoom(whole, task))

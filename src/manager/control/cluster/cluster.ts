@@ -83,16 +83,13 @@ async function rootCaAfter(
   return rootCa
 }
 
-/** Removes the signing certificate and key from the spec: they are stored with the root only. */
+/** Removes the signing certificate and key from the spec, because they are stored only in `Cluster.rootCa`. */
 function withoutSigner(spec: SwarmSpec): SwarmSpec {
   const { SigningCACert: _cert, SigningCAKey: _key, ...CAConfig } = spec.CAConfig ?? {}
   return { ...spec, CAConfig }
 }
 
-/**
- * The unlock key after a change: none while autolock is off, a new one if a rotation is requested, otherwise the
- * current one.
- */
+/** The unlock key after a change: none while autolock is off, a new one if a rotation is requested, otherwise the current one. */
 function unlockKeyAfter({ random }: ControlContext, current: Cluster, wanted: SwarmSpec, rotate: boolean): string {
   if (!wanted.EncryptionConfig?.AutoLockManagers) return ''
   if (current.unlockKey !== '' && !rotate) return current.unlockKey

@@ -8,7 +8,7 @@ import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { volumeHolds } from '../../volumes/retirement.ts'
 
-/** A task may be without a node for this long before that counts as a problem, for example after an election. */
+/** A successor may be without a node for this long, for example after an election, before the drain reports that as a problem. */
 const PLACE_WITHIN_MS = 10_000
 const MAX_FAILED_SUCCESSORS = 3
 

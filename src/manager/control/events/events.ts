@@ -29,7 +29,7 @@ export interface ClusterEvent {
   readonly wallMs: number
 }
 
-/** @param nowMs wall time of a removal, because the removed object does not contain it */
+/** @param nowMs the time for the event of a removal, because a removed object does not record when it was removed */
 export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number): ClusterEvent | undefined {
   const object = event.new ?? event.old
   if (object === undefined) return undefined
@@ -106,10 +106,7 @@ function troubleEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent 
   return problem && problem.message !== old.problem?.message ? event('problem', { error: problem.message }) : undefined
 }
 
-/**
- * The event of a node that has become the leader or has lost the leadership. Docker reports both, although no stored
- * object changes.
- */
+/** The event of a node that has gained or lost the leadership. Docker reports both, although no stored object changes. */
 export function leadershipEvent(node: Node, isLeader: boolean, nowMs: number): ClusterEvent {
   return {
     type: 'node',

@@ -13,7 +13,7 @@ export interface OwnedEvent extends ClusterEvent {
   readonly owner: Pick<StoreObject, 'kind' | 'id'> & { readonly stack: string | undefined }
 }
 
-/** attributes with free text, which must be redacted */
+/** The event attributes that contain free text, which must be redacted. */
 const TEXTS: ReadonlySet<string> = new Set(['error', 'issuer', 'choices', 'from'])
 
 export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreObject): OwnedEvent {
@@ -29,8 +29,8 @@ export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreOb
 }
 
 /**
- * The event as a restricted caller may see it; undefined if its object is hidden. Apply the caller's filters afterwards, or they would
- * match hidden values.
+ * The event as a restricted caller may see it; undefined if its object is hidden. Apply the caller's filters to the result, because filters
+ * on the original event could match hidden values.
  * @param view the caller's scoped view
  */
 export function shownEvent(view: StoreView, rights: Rights, { owner, ...event }: OwnedEvent): ClusterEvent | undefined {

@@ -19,7 +19,7 @@ import type { StoreView } from '../../store/types.ts'
 
 export interface CheckPlan {
   readonly request: ProbeRequest
-  /** nodes that are up */
+  /** the nodes that are up, which run the tests */
   readonly nodes: readonly Node[]
 }
 
@@ -84,7 +84,7 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
  */
 function addressCauses(view: StoreView, checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
   const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
-  // WireGuard follows a changed address by itself, so only plain networks show that the announced one works.
+  // Only unencrypted networks prove that a node's announced address works, because WireGuard follows a changed address by itself.
   const plain = results.filter((result) => isUnencryptedProbe(view, result))
   const reached = new Set(plain.filter(({ answered }) => answered > 0).map(({ to }) => to))
   return new Map(
@@ -182,10 +182,7 @@ function mtuHint(view: StoreView, ends: readonly string[], network: Network): st
   return `run "ip link set LINK mtu ${measured?.mtu ?? 'SIZE'}" on one of the two; running containers follow${size}`
 }
 
-/**
- * The task that has this address, if it does not run. In this case, a missing answer does not mean that the network is
- * broken.
- */
+/** The task that has this address, if that task does not run. A missing answer then does not mean that the network is broken. */
 function stoppedTaskAt(view: StoreView, networkId: string, address: string): Task | undefined {
   const tasks = view
     .list('task')

@@ -27,7 +27,7 @@ export interface NetworkDetails {
   readonly Services?: Readonly<Record<string, ServiceInfo>>
 }
 
-/** In Docker's format, which leaves out empty fields. */
+/** Empty lists of peers and services are left out, as in Docker. */
 export function networkDetails(view: StoreView, network: Network, verbose: boolean): NetworkDetails {
   const tasks = view.tasksUsingNetwork(network.id).filter(isJoined)
   const peers = [...new Set(tasks.map((task) => task.nodeId))].sort().flatMap((nodeId) => {

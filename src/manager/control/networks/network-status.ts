@@ -37,7 +37,7 @@ function statusOf(subnet: AllocatedSubnet, held: readonly IpAddress[]): SubnetSt
   const inside = held.filter((address) => containsAddress(cidr, address)).map(({ value }) => value)
   const taken = [...new Set([...ordinaryReserved(subnet), ...inside])]
   const inRange = taken.filter((value) => containsAddress(range, { family: cidr.family, value }))
-  // Docker's maximum is 2^64 - 1, but a double rounds that up to a number that clients reject.
+  // Docker caps the count at 2^64 - 1. A double would round that up to a number that clients reject, so the cap here is lower.
   const available = Math.min(Number(addressCount(range) - BigInt(inRange.length)), Number.MAX_SAFE_INTEGER)
   return { IPsInUse: taken.length, DynamicIPsAvailable: available }
 }

@@ -61,7 +61,7 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
   return network.id
 }
 
-/** The error messages are libnetwork's. @throws {CodedError} FORBIDDEN, INVALID_ARGUMENT, FAILED_PRECONDITION */
+/** Validates a node-local network, with libnetwork's error texts. @throws {CodedError} FORBIDDEN, INVALID_ARGUMENT, FAILED_PRECONDITION */
 function validateNodeLocal(view: StoreView, spec: NetworkSpec): void {
   const forbidden = (message: string) => new CodedError('FORBIDDEN', message)
   const { Name: driver = '', Options: options = {} } = spec.DriverConfiguration ?? {}

@@ -11,7 +11,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { ControlContext } from '../context.ts'
 
 /**
- * Also ends the back-off after a failure. Returns the normalized host name.
+ * Marks the certificate as due, and ends the back-off after a failed order. Returns the normalized host name.
  * @throws {CodedError} INVALID_ARGUMENT, NO_SUCH_OBJECT
  */
 export async function renewCertificate(
@@ -29,7 +29,8 @@ export async function renewCertificate(
     const plan = orderPlan(view.cluster()?.spec, routes, stored)
     const obstacle = plan && !plan.settings.dnsHook && proxyObstacle(view)
     if (obstacle) refuse(`nothing would answer the challenge for ${host}: ${obstacle}`)
-    // If the host waits for ACME and has only the cluster's placeholder certificate, an order is already due. Keep the placeholder.
+    // If the host has only the cluster's placeholder certificate, an ACME order is already due, so `renewMs` stays and the placeholder is
+    // kept.
     const renewMs = plan && stored.issuer === '' ? stored.renewMs : 0
     return [
       { kind: 'update', object: { ...stored, renewMs, failure: undefined }, expectedVersion: stored.meta.version },

@@ -33,7 +33,10 @@ export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[]
   })
 }
 
-/** `briefly` leaves out the messages of proxies and of the DNS hook, which may quote other users' routes or credentials. */
+/**
+ * How much the texts of problems say. `briefly` leaves out the messages of proxies and of the DNS hook, which may quote other users' routes
+ * or credentials.
+ */
 type Telling = 'in full' | 'briefly'
 
 function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly RouteJson[] {
@@ -51,7 +54,8 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
       const { service, route, steps, port, tls, problems } = entry
       const outcome = older && olderOutcome({ when: route.when, steps, tls })
       const secure = route.scheme === 'https' ? state : undefined
-      // If the route restricts access, the warning about proxies on down nodes is listed early: `route ls` shows only the first problem.
+      // If the route restricts access, the warning about proxies on down nodes comes early in `Problems`, because `route ls` shows only the
+      // first problem.
       const isGuarded = steps.some(keepsOut)
       const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
       return {

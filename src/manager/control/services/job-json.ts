@@ -15,7 +15,7 @@ import { isGlobal, jobSize } from '../../tasks/service-settings.ts'
 import { hasEnded, isOlder } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
 
-/** Includes the whole history of runs. */
+/** The job with its whole history of runs. */
 export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {
   const Runs = runsOf(view, job).map((run) => ({
     ...runJson(view, job, run),
@@ -25,7 +25,7 @@ export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {
   return { ...headOf(view, job, nowMs), Runs: Runs.reverse() }
 }
 
-/** Includes only the last run that was started. */
+/** The job with only the last run that was started. */
 export function jobSummaryJson(view: StoreView, job: Service, nowMs: number): JobJson {
   const last = runsOf(view, job).findLast(({ iteration }) => iteration !== undefined)
   return { ...headOf(view, job, nowMs), Runs: last ? [runJson(view, job, last)] : [] }

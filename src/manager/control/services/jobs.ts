@@ -75,7 +75,7 @@ function scheduled(job: Service): Service {
   throw new CodedError('INVALID_ARGUMENT', `job ${job.spec.Name} has no schedule`)
 }
 
-/** @param change returns the job itself if nothing is left to do */
+/** @param change returns the changed job, or the same object if nothing has to be written */
 async function changeJob(
   context: ControlContext,
   input: string,

@@ -57,7 +57,7 @@ function openNode(node: Node): Node {
 
 /**
  * Plans the moves of each service; yields undefined where the computation may pause.
- * @param map must belong to the caller alone, because the planned moves are entered into it
+ * @param map must not be shared with other code, because the planned moves are entered into it
  */
 export function planRebalance(
   view: StoreView,

@@ -16,7 +16,7 @@ import type { StoreView } from '../../store/types.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 import { replicas, updateSettings } from '../../tasks/service-settings.ts'
 
-/** Docker's default, if neither the spec nor the image sets an interval. */
+/** Docker's interval between health checks if neither the spec nor the image sets one. */
 const DEFAULT_INTERVAL_NS = 30e9
 const DEFAULT_RETRIES = 3
 
@@ -105,8 +105,8 @@ function loopbackWarnings({ Labels, EndpointSpec }: ServiceSpec): readonly strin
 }
 
 /**
- * How long a container can be unhealthy before its health check reports it. undefined if the spec has no health check;
- * one in the image is not known here.
+ * How long a container can be unhealthy before its health check reports it; undefined if the spec has no health check. A health check that
+ * only the image defines is not known here.
  */
 function healthHorizonMs(check: HealthConfig | undefined): number | undefined {
   const { Test = [], Interval, Retries, StartPeriod = 0 } = check ?? {}
@@ -115,8 +115,8 @@ function healthHorizonMs(check: HealthConfig | undefined): number | undefined {
 }
 
 /**
- * There is no warning without update settings: Docker's default monitor of 5 s is shorter than nearly every health
- * check, so nearly every service with a health check would get one.
+ * Warns if the monitor period ends before the health check can find a task unhealthy. A spec without update settings gets no warning,
+ * because Docker's default monitor of 5 s is shorter than nearly every health check.
  */
 function monitorWarning(
   what: 'update' | 'rollback',
@@ -152,7 +152,7 @@ export function engineWarnings(view: StoreView, { Name, TaskTemplate: task }: Se
   ]
 }
 
-/** false for a version without a number, such as "dev" */
+/** Whether the node's Docker Engine is older than this major version. A version without a number, such as "dev", is not. */
 function isOlderThan({ description }: Node, major: number): boolean {
   return Number.parseInt(description.Engine?.EngineVersion ?? '', 10) < major
 }

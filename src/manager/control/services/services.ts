@@ -77,7 +77,8 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
     const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
-    // Only an admin's request changes a service merely by reordering its mounts, as in Docker. Other callers scale in the stored order.
+    // As in Docker, an admin's request changes a service even if it only reorders the mounts. If another caller only scales or restarts the
+    // service, the stored order is kept.
     const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
     requireSameMode(current, spec)
     if (spec.Name !== current.spec.Name) {

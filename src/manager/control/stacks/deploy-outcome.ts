@@ -17,7 +17,7 @@ export interface DeployOutcome {
   readonly steps: readonly ReleaseStep[]
 }
 
-/** @param specs in the form in which services store them */
+/** @param specs the wanted specs, in the form in which services store them */
 export function deployOutcome(
   view: StoreView,
   stack: string,

@@ -20,7 +20,7 @@ export function historyJson(view: StoreView, stack: string): readonly ReleaseJso
 }
 
 /**
- * @param input a number, or `latest`
+ * @param input a release's number, or `latest`
  * @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT
  */
 export function releaseJson(view: StoreView, stack: string, input: string, withSpecs = false): ReleaseJson {
@@ -90,7 +90,10 @@ function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseSte
   }
 }
 
-/** Maps revisions with equal specs to one id. Such revisions exist because a different registry login also makes a new revision. */
+/**
+ * Returns a function that maps all revisions with equal specs to the same id. Such revisions exist because a different registry login also
+ * makes a new revision.
+ */
 function specIds(view: StoreView, stack: string): (revisionId: string) => string {
   const byName = groupBy(view.revisionsOf(stack), ({ spec }) => spec.Name ?? '')
   return (id) => {
@@ -99,7 +102,7 @@ function specIds(view: StoreView, stack: string): (revisionId: string) => string
   }
 }
 
-/** @param SpecID the id under which the spec is shown; if undefined, the result does not include the spec */
+/** @param SpecID identifies the spec for the client; if undefined, the result does not include the spec */
 function serviceJson(view: StoreView, { spec }: Revision, SpecID: string | undefined): ReleaseServiceJson {
   const { Image = '', Secrets = [], Configs = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
   return {

@@ -140,12 +140,12 @@ async function performAll(context: ControlContext, writes: readonly ObjectWrite[
   }
 }
 
-/** The id is the same in each attempt of a request, so that a retry finds the objects that it has already created. */
+/** The id for a new object. It is the same in each attempt of a request, so that a retry finds the objects that it has already created. */
 function idOf({ objectId }: ControlContext, { kind, name }: ObjectWrite): string {
   return createHash('sha256').update(`${objectId}/${kind}/${name}`).digest('hex').slice(0, objectId.length)
 }
 
-/** Removes the objects that this request created, after it lost a race with another request. Objects that are in use by now stay. */
+/** Removes the objects that this request created before it was refused. Objects that another request uses by now stay. */
 async function removeCreated(context: ControlContext, writes: readonly ObjectWrite[]): Promise<void> {
   for (const write of writes.toReversed()) {
     const id = idOf(context, write)

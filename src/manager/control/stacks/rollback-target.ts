@@ -31,7 +31,7 @@ export function undoesOnlyScale(view: StoreView, history: readonly Release[], re
   return [...revisionsIn(view, release)].some(([name, { spec }]) => !specsEqual(spec.Mode, scaled.get(name)?.spec.Mode))
 }
 
-/** The newest good release before this one that differs from it by more than the number of replicas. */
+/** The newest release before `release` that became live, and that differs from it by more than the number of replicas. */
 export function earlierVersion(view: StoreView, history: readonly Release[], release: Release): Release | undefined {
   return history.findLast(
     (one) => one.state === 'live' && one.number < release.number && !hasSameVersions(view, one, release),

@@ -17,7 +17,7 @@ import { validateServiceRequest, validateServiceSpec } from '../../specs/service
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
 
-/** Call this before planning, whose cost grows with these sizes. @throws {CodedError} INVALID_ARGUMENT */
+/** Checks the stack's size. Call this before planning, whose cost grows with the size. @throws {CodedError} INVALID_ARGUMENT */
 export function checkStackSize(view: StoreView, { Networks, Secrets, Configs, Services }: WantedStack): void {
   const lists = { networks: Networks, secrets: Secrets, configs: Configs, services: Services }
   for (const [kind, { length }] of Object.entries(lists)) checkCount(`${kind} in a stack`, LIMITS.stackObjects, length)

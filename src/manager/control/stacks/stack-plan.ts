@@ -105,7 +105,7 @@ export function withoutPruned(
   return withoutClaimsOf(view, Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : [])
 }
 
-/** Warnings about mistakes in labels. Labels that are already stored are included, because the Compose files still have the mistake. */
+/** Warnings about mistakes in labels. Labels that are already stored are included, because the user's Compose files still contain them. */
 function labelMistakes({ Networks, Secrets, Configs, Services }: WantedStack): readonly string[] {
   const of = (kind: 'network' | 'secret' | 'config', objects: readonly Annotations[]): readonly string[] =>
     objects.flatMap(({ Name, Labels }) => labelWarnings(kind, Labels).map((text) => `${kind} ${Name}: ${text}`))
@@ -179,7 +179,7 @@ function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readon
   }
 }
 
-/** Objects of the stack, and other objects with one of the wanted names. */
+/** The stack's secrets or configs, and those outside the stack that have one of the `names`. */
 function named<K extends 'secret' | 'config'>(
   view: StoreView,
   kind: K,

@@ -19,7 +19,7 @@ import type { ControlContext } from '../context.ts'
 
 const MAX_WARNINGS = 20
 
-/** The stack need not exist yet. @throws {CodedError} INVALID_PARAMETER, FAILED_PRECONDITION */
+/** Adds exceptions to a stack, which need not exist yet. @throws {CodedError} INVALID_PARAMETER, FAILED_PRECONDITION */
 export async function allow(context: ControlContext, stack: string, given: Exceptions): Promise<ChangedExceptionsJson> {
   const added = requested(context.view, stack, given)
   await proposeCurrent(context, (view) => {
@@ -35,7 +35,7 @@ export async function allow(context: ControlContext, stack: string, given: Excep
   return { ...stackJson(stack, scopeOf(view, stack).exceptions), Warnings }
 }
 
-/** Warns about each service that still uses a revoked exception. @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT */
+/** Revokes exceptions, and warns about each service that still uses one. @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT */
 export async function disallow(
   context: ControlContext,
   stack: string,
@@ -84,7 +84,7 @@ function requireApart(view: StoreView, stack: string, own: readonly string[], ad
   }
 }
 
-/** A stack without exceptions needs no object. */
+/** The transaction that stores the exceptions. If none is left, it removes the stack's record. */
 function stored({ view, clock, objectId }: ControlContext, name: string, exceptions: Exceptions): Transaction {
   const current = view.byName('stack', name)
   const now = formatTime(clock.wallMs())

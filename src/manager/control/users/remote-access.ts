@@ -110,7 +110,7 @@ export function contextHosts(users: readonly UserRecord[]): ReadonlySet<string> 
   return new Set(users.flatMap(({ certificate }) => certificate?.addresses ?? []).flatMap((one) => hostOf(one) ?? []))
 }
 
-/** The addresses at which managers accept the certificates of users, as they have reported them. */
+/** The API addresses that the managers have reported, at which they accept users' certificates. */
 export function managerApiAddresses(view: StoreView): readonly string[] {
   return view
     .list('node')

@@ -29,7 +29,7 @@ export async function useVolume(context: MaintenanceContext, input: string): Pro
   const { view, commands, surveyor, clock, signal } = context
   requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
   const [meant] = matchingVolumes(view, input)
-  // Survey all nodes first, because a choice supersedes only the data that the cluster knows about.
+  // Have all nodes list their volumes first, because a choice supersedes only the data that the cluster knows about.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)
   const later = meant && view.get('volume', meant.id)
   if (

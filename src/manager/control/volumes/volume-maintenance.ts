@@ -149,7 +149,10 @@ function hasClaimedTwin(view: StoreView, { id, spec, stamp }: Volume): boolean {
   )
 }
 
-/** Whether an unassigned task may need the volume: after a restore, a slot gets its claim only once all nodes have reported. */
+/**
+ * Whether a task without a node may need the volume. After a restore, a slot claims its volume only when all nodes have listed their
+ * volumes.
+ */
 function isAwaited(view: StoreView, volume: Volume): boolean {
   const mounts = (task: Task): boolean => dataMounts(task).some(({ name }) => name === volume.spec.Name)
   return view
@@ -179,7 +182,8 @@ export function forgetVolume(context: MaintenanceContext, volume: Volume): Promi
         throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
       return current && [removed(current)]
     })
-    // Copies with this id may also hold another branch of the data. `coveredBy` limits the deletion to copies of this volume's writes.
+    // A node may also store copies of another branch under this id. `coveredBy` limits the deletion to the copies that this volume
+    // contains.
     const known = lineageOf(volume)
     const coveredBy = known && { ...known, state: Number.MAX_SAFE_INTEGER }
     await Promise.allSettled(
@@ -224,7 +228,10 @@ export async function pruneVolumes(context: MaintenanceContext): Promise<VolumeP
   return { Deleted, Errors, Spared }
 }
 
-/** If a node's copies of one volume are no longer needed, returns what is needed to delete them; undefined if they must stay. */
+/**
+ * Decides whether a node's copies of one volume may be deleted; undefined if they must stay. The result has the volume's name, and the
+ * lineage of the data that contains all their writes.
+ */
 function needlessCopies(
   { view, keeper }: MaintenanceContext,
   nodeId: string,

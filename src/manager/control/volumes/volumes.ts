@@ -133,7 +133,7 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
         group,
         'its last copy would be lost. Wait until the recovery has ended, then move the volume',
       )
-    // With a reason, the stopped move is reported as a problem of the volume. A move that a user has started needs no such report.
+    // A `reason` makes the stopped move a problem of the volume. It is given only for a move that the cluster had started by itself.
     const reason = move.cause === 'user' ? undefined : 'a user has stopped it'
     return abandonMove(view, group, move, reason, context.clock.wallMs())
   })

@@ -102,7 +102,7 @@ function diskPressure({ description: { DiskPressure = [] } }: Node): readonly st
   ])
 }
 
-/** Services with tasks that wait for a node, with the reason why this node does not fit. */
+/** For each service with tasks that wait for a node: a line that says whether this node fits them, and if not, why. */
 function waitingFor(view: StoreView, info: NodeInfo): readonly string[] {
   const waiting = view.list('task').filter((task) => awaitsNode(task) && (!task.nodeId || task.nodeId === info.node.id))
   const lines = [...groupBy(waiting, (task) => task.serviceId)].slice(0, MAX_SERVICES + 1).map(([, group]) => {

@@ -169,13 +169,13 @@ function draining(view: StoreView, slots: readonly EvaluatedSlot[]): readonly st
   return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task).join('; ')}`)
 }
 
-/** Tasks that do not count as running, because their health check has not succeeded yet. */
+/** Lines about the tasks that do not count as running, because their health check has not succeeded yet. */
 function unchecked(view: StoreView, tasks: readonly Task[]): readonly string[] {
   const starting = tasks.filter((task) => isLive(task) && task.status.state === 'starting' && task.status.cause)
   return few(starting, (task) => `${slotName(view, task)} is starting: ${errorOf(task)}`)
 }
 
-/** Slots whose tasks are not restarted any more. */
+/** Lines about the slots whose tasks the restart policy no longer restarts. */
 function resting(view: StoreView, service: Service, slots: readonly EvaluatedSlot[]): readonly string[] {
   if (isJob(service.spec)) return []
   const rests = ({ task, tasks, serving }: EvaluatedSlot) =>

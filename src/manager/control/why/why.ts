@@ -49,7 +49,10 @@ const JOB_VERBS: ReadonlyMap<string, string> = new Map([
   ['resume', 'resumed'],
 ])
 
-/** Everyone who can see the subject sees these events, so they contain no client address and nothing about other objects. */
+/**
+ * The events from the audit log. Everyone who can see the task, service or node sees them, so they contain no client address and nothing
+ * about other objects.
+ */
 function changeEvents(view: StoreView, subject: WhySubject, limit: number): readonly WhyEventJson[] {
   const [kind, id] = subject.kind === 'task' ? ['service', subject.serviceId] : [subject.kind, subject.id]
   const mention = `{"Kind":"${kind}","ID":"${id}"`

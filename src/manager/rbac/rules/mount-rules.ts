@@ -28,7 +28,7 @@ const MOUNT: Fields<MountSpec> = {
     ReadOnlyNonRecursive: only('bind-mount', 'writes to the mounts below a read-only folder'),
     ReadOnlyForceRecursive: ANY,
   },
-  // The engine keeps a subpath inside its volume, whatever links it finds there.
+  // Any `Subpath` is safe: the engine keeps it inside its volume, even if it leads through symbolic links.
   VolumeOptions: {
     NoCopy: ANY,
     Labels: volumeLabelViolations,
@@ -81,7 +81,7 @@ export function isRemote({ Name, Options: { type = '', o = '' } = {} }: Driver =
   return (Name || 'local') === 'local' && NETWORK_FILE_SYSTEM.test(type) && !/bind|\{\{/.test(o)
 }
 
-/** A template could expand to a value that was never checked. */
+/** Checks a volume's labels. Templates in swarmctl's labels are refused, because they could expand to a value that was never checked. */
 function volumeLabelViolations(labels: Labels, scope: Scope): readonly Violation[] {
   const { [STACK_LABEL]: stack = scope.stack } = labels
   const templated = Object.entries(labels).filter(
@@ -157,12 +157,15 @@ function usesOf(service: Service): readonly Use[] {
   return uses
 }
 
-/** A read-only mount of the stack's volume from outside the stack, for example by an admin's backup service. */
+/** Whether a mount from outside the stack only reads the stack's volume, as an admin's backup service does. */
 function isGuestReader({ ReadOnly, VolumeOptions }: MountSpec, stack: string): boolean {
   return ReadOnly === true && (stackIn(VolumeOptions) ?? stack) === stack
 }
 
-/** Claims outlast their service, so the data of a removed stack still belongs to that stack. */
+/**
+ * Whether the volume has data of another stack. A slot's claim outlasts its service, so the data of a removed stack still belongs to that
+ * stack.
+ */
 function hasForeignData({ spec, slots, guest }: Volume, stack: string): boolean {
   const isOutside = (claim: Pick<VolumeSlot, 'service' | 'stack'>): boolean =>
     claim.stack === undefined ? !claim.service.startsWith(`${stack}_`) : claim.stack !== stack

@@ -69,7 +69,10 @@ export function sharedNetworkViolations(spec: ServiceSpec, scope: Scope): readon
   })
 }
 
-/** Only the stack's own names are allowed. Any other could shadow a name on the Internet, or one that another stack will need. */
+/**
+ * Why the service may not have this DNS name on a shared network; undefined if it may. Only the stack's own names are allowed: any other
+ * could shadow a name on the Internet, or one that another stack will need.
+ */
 function nameProblem(name: string, spec: ServiceSpec, taken: ReadonlySet<string>, scope: Scope): string | undefined {
   const pattern = namePattern(name, spec)
   const isOwnName =
@@ -84,7 +87,10 @@ function isShortName(name: string, spec: ServiceSpec): boolean {
   return spec.Name === `${stackIn(spec)}_${name}`
 }
 
-/** A client resolves names on all its networks, so a name on the shared network can also shadow a name on its other networks. */
+/**
+ * The names of other stacks that the `clients` of a shared network can resolve. A client resolves names on all its networks, so a name on
+ * the shared network can also shadow a name on its other networks.
+ */
 function namesKnownTo(clients: readonly Service[], shared: Network, { view, stack }: Scope): ReadonlySet<string> {
   const stacksOn = new Map<string, Set<string | undefined>>()
   for (const { spec } of clients)
@@ -94,7 +100,8 @@ function namesKnownTo(clients: readonly Service[], shared: Network, { view, stac
   for (const [id, stacks] of stacksOn) {
     for (const { spec } of view.servicesUsingNetwork(id)) {
       if (stackIn(spec) === stack) continue
-      // A short name cannot be shadowed on a network where all clients are of the name's own stack: the name server prefers that stack.
+      // A service's short name is safe on a network where all clients belong to that service's stack, because the name server prefers the
+      // client's own stack.
       const isSafe = (name: string): boolean =>
         id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
       const Aliases = attachmentsOf(spec).flatMap((one) => (one.Target === id && one.Aliases) || [])
@@ -119,8 +126,8 @@ function attachmentsOf({ TaskTemplate }: ServiceSpec): readonly NetworkAttachmen
 }
 
 export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
-  // With the mode and addresses in `detail`, changing them is a new violation. So a deployer cannot widen a port that an admin has
-  // published only on 127.0.0.1.
+  // A published port is opened on the nodes, so it needs an exception. Its mode and addresses are in `detail`, so that changing them is a
+  // new violation: a deployer cannot widen a port that an admin has published only on 127.0.0.1.
   return (EndpointSpec?.Ports ?? []).flatMap((port) =>
     numberViolations(port, scope).map((violation) => ({
       ...violation,

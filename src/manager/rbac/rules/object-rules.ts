@@ -11,7 +11,7 @@ import { nameViolations, ownsName, stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
 const PRIVATE_RANGES: readonly string[] = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7']
-/** A wider subnet would use up the pools of all stacks. */
+/** The shortest prefix of a deployer's subnet, by address family. A wider subnet would use up the address pools of all stacks. */
 const WIDEST_PREFIX = { 4: 16, 6: 48 } as const
 
 const NETWORK: Fields<NetworkSpec> = {

@@ -23,7 +23,7 @@ const TRAEFIK = /^\s*traefik\./i
 /** Maximum number of auth and error-page servers that a service's routes may name. Looking up each one blocks the leader. */
 const MAX_PEERS = 100
 
-/** A cache, because parsing the labels of all other services is most of the work. */
+/** The parsed routes of each spec. They are cached, because parsing the labels of all other services is most of the work. */
 const parsed = new WeakMap<ServiceSpec, readonly Route[]>()
 
 /** The services outside the stack. */
@@ -86,7 +86,10 @@ function middlewareStepsIn(labels: Labels | undefined): readonly RouteStep[] {
   )
 }
 
-/** A host belongs to one stack: with a longer path, a weight or a certificate, a route could take another stack's requests. */
+/**
+ * Refuses hosts that lack an exception, or that another stack uses. Stacks cannot share a host, because with a longer path, a weight or a
+ * certificate, a route could take another stack's requests.
+ */
 function hostViolations(
   routes: readonly Route[],
   labelSets: readonly Labels[],
@@ -171,7 +174,7 @@ function peerViolations(step: PeerStep, spec: ServiceSpec, outside: Outside, sco
   return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside its stack`, detail: step }]
 }
 
-/** The names of Traefik's middlewares are global, so stacks must not share them. */
+/** Refuses Traefik labels that reach beyond the stack. The names of Traefik's middlewares are global, so stacks must not share them. */
 function traefikViolations(labels: Labels, { services }: Outside, scope: Scope): readonly Violation[] {
   if (!Object.keys(labels).some((label) => TRAEFIK.test(label))) return []
   const beyond = Object.entries(labels)

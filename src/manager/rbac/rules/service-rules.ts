@@ -22,7 +22,7 @@ import { routeViolations } from './route-rules.ts'
 import { nameViolations, ownsName, stackIn } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
 
-/** Every container has these, so adding one after `cap_drop: ALL` gains nothing. */
+/** Every container has these capabilities by default, so a deployer gains nothing by adding one after `cap_drop: ALL`. */
 const DEFAULT_CAPABILITY =
   /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|NET_RAW|SETFCAP|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i
 
@@ -47,10 +47,10 @@ const SAFE_SYSCTLS: ReadonlySet<string> = new Set([
 /** Other ulimits, such as `rtprio` and `nice`, could give a process priority over the node's own processes. */
 const SAFE_ULIMIT = /^(as|core|cpu|data|fsize|locks|memlock|msgqueue|nofile|nproc|rss|sigpending|stack)$/
 
-/** swarmd, the engine and Compose trust these labels of a container. */
+/** Container labels that a deployer may not set, because swarmd, the engine and Compose trust them. */
 const RESERVED_LABEL = /^(io\.swarmctl|com\.docker\.(swarm|compose))(\.|$)/i
 
-/** The engine interprets such a name as an image id or its prefix. */
+/** Matches the image names that the engine interprets as an image id, or as the prefix of one. */
 const IMAGE_ID = /^(sha256:)?[0-9a-f]+$/
 
 const FILE = { Name: ANY, UID: ANY, GID: ANY, Mode: ANY } as const
@@ -107,7 +107,7 @@ const CONTAINER: Fields<ContainerSpec> = {
   OomScoreAdj: (score) => (score < 0 ? [{ rule: 'privileges', does: `lowers its OOM score to ${score}` }] : []),
 }
 
-/** Drivers that only write files. The others connect from the node's own network, or write to its journal. */
+/** The log drivers that only write files. The others connect from the node's own network, or write to its journal. */
 const FILE_LOG_DRIVERS: readonly string[] = ['json-file', 'local', 'none']
 const FILE_LOG_OPTION = /^(max-size|max-file|compress|mode|max-buffer-size|tag|(labels|env)(-regex)?)$/
 

@@ -20,7 +20,7 @@ export function stackIn(spec: Annotations | undefined): string | undefined {
 /** @param isPrefix true: `name` is only the beginning of a name, and a template adds the rest */
 export function ownsName({ view, stack }: Scope, name: string, isPrefix = false): boolean {
   if (!name.startsWith(`${stack}_`) || RESERVED_STACKS.includes(stack.toLowerCase())) return false
-  // Most names are unique regardless of case.
+  // Compare in lower case, because the store treats most names that differ only in case as the same.
   const lower = name.toLowerCase()
   return !knownStacks(view).some((other) => {
     if (other === stack || other.length < stack.length) return false
@@ -68,7 +68,10 @@ const SERVICE_NAME = /\{\{ *\.Service\.Name *\}\}/g
 const TASK_NAME = /\{\{ *\.Task\.Name *\}\}/g
 const VARYING = /\{\{ *\.(?:Task\.(?:Slot|ID)|Node\.(?:ID|Hostname)|Service\.ID) *\}\}/
 
-/** The pattern of all names that the template `text` can expand to; undefined if it could expand to any name. */
+/**
+ * The pattern of all names that the template `text` can expand to; undefined if it could expand to any name, as with Go's functions or the
+ * service's labels.
+ */
 export function namePattern(text: string, { Name = '' }: ServiceSpec): NamePattern | undefined {
   const parts = text
     .replace(SERVICE_NAME, () => Name)
@@ -82,7 +85,7 @@ export function namePattern(text: string, { Name = '' }: ServiceSpec): NamePatte
     if (other.isFixed) return matches(other.prefix)
     if (isFixed) return other.matches(prefix)
     const beginsAlike = prefix.startsWith(other.prefix) || other.prefix.startsWith(prefix)
-    // A pattern with an empty prefix would match every name.
+    // Ignore another pattern with an empty prefix, because it would overlap with every name.
     return other.prefix !== '' && beginsAlike && (suffix.endsWith(other.suffix) || other.suffix.endsWith(suffix))
   }
   return { prefix, suffix, isFixed, matches, overlaps }

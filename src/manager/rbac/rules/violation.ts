@@ -43,7 +43,7 @@ export interface Violation {
   readonly does: string
   /** Values that matter for the violation but are not in `does`. If they change, the violation counts as a new one. */
   readonly detail?: unknown
-  /** the flag of `swarmctl stack allow` that would permit it */
+  /** the flag of `swarmctl stack allow` that would permit the violation */
   readonly flag?: string | undefined
   /** what the user can do without an admin, as a sentence */
   readonly advice?: string | undefined
@@ -82,7 +82,7 @@ export function violationKey({ rule, does, detail }: Violation): string {
 /**
  * The FORBIDDEN error for a violation. Its details contain the rule and the object's kind and name.
  * @param options.subject how the message names the object; by default by kind and name, as in "service shop_web"
- * @param options.consequence what the caller therefore may not do, if that is not the violation itself
+ * @param options.consequence a clause that says what the violation forbids, as in ", so a deployer may not change it"
  */
 export function forbidden(
   { kind, spec }: { readonly kind: string; readonly spec: Annotations },
