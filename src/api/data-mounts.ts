@@ -32,7 +32,7 @@ export interface DataMount {
 const SHARED_FILE_SYSTEMS =
   /^(nfs\d*|cifs|smb\w*|ceph|glusterfs|lustre|beegfs|gfs2|ocfs2|9p|virtiofs|davfs|fuse(\..*)?|tmpfs|ramfs)$/i
 /** A name with these template fields is specific to one node or task, so a later task on another node cannot reuse the volume. */
-const PASSING_NAME = /\{\{.*(\.Node\b|\.Task\.(ID|Name)\b)/
+const EPHEMERAL_NAME = /\{\{.*(\.Node\b|\.Task\.(ID|Name)\b)/
 /** Docker's rule for names of volumes. */
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
 
@@ -79,7 +79,7 @@ function dataMount(
   { Type = 'volume', Source = '', ReadOnly, VolumeOptions }: MountSpec,
   slot: SlotSpec,
 ): DataMount | undefined {
-  if ((Type !== 'volume' && Type !== 'bind') || PASSING_NAME.test(Source)) return undefined
+  if ((Type !== 'volume' && Type !== 'bind') || EPHEMERAL_NAME.test(Source)) return undefined
   const driver = VolumeOptions?.DriverConfig
   const storage = Type === 'bind' ? 'fixed' : storageOf(driver)
   const name = expandedName(Source, slot.standsFor ?? slot)

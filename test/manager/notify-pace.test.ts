@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { Alert, ChannelType } from '../../src/api/notify/records.ts'
-import { afterMessage, hasTurn, isUrgent } from '../../src/manager/notify/pace.ts'
+import { afterMessage, isUrgent, isWithinRateLimit } from '../../src/manager/notify/pace.ts'
 
 /** The seconds at which a channel that always has such news sends a message. */
 function sentInADay(type: ChannelType, severity: (second: number) => Alert['severity']): readonly number[] {
@@ -11,7 +11,7 @@ function sentInADay(type: ChannelType, severity: (second: number) => Alert['seve
   for (let second = 0; second < 86_400; second += 5) {
     const atMs = 1e12 + second * 1_000
     const alerts = [{ state: 'new', severity: severity(second) } as Alert]
-    if (!hasTurn(channel, atMs) && !isUrgent(channel, alerts, atMs)) continue
+    if (!isWithinRateLimit(channel, atMs) && !isUrgent(channel, alerts, atMs)) continue
     channel = { type, paceMs: afterMessage(channel, atMs), outcome: { ...channel.outcome, atMs } }
     sent.push(second)
   }

@@ -5,7 +5,7 @@
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { ServiceJson, TaskJson } from '../docker-json.ts'
 import { slotCondition } from './slot-condition.ts'
-import { errorOf, hasEnded, isLive, isThere, newestFirst, type Slot } from './slot-state.ts'
+import { errorOf, hasEnded, isLive, isServingOrDone, newestFirst, type Slot } from './slot-state.ts'
 import { slotTask } from './slot-task.ts'
 
 /** Docker's order of the task states. Tasks in other states (remove, orphaned) are ignored. */
@@ -164,7 +164,7 @@ class ReplicatedProgress implements ProgressTracker {
     const reachable = tasks.filter(({ NodeID }) => !NodeID || activeNodes.has(NodeID))
     const bySlot = firstTasks(reachable, slotOf, byDesiredState)
     const slots = slotsOf(reading, reachable, slotOf)
-    const there = slots.filter((slot) => isThere(service.Spec, slot)).length
+    const there = slots.filter((slot) => isServingOrDone(service.Spec, slot)).length
     if (there !== replicas) this.#done = false
     for (const [slot, task] of bySlot) {
       let number = this.#lineOfSlot.get(slot)
@@ -212,7 +212,7 @@ class GlobalProgress implements ProgressTracker {
       this.#started = true
     }
     const slots = slotsOf(reading, tasks, nodeOf)
-    const there = slots.filter((slot) => isThere(reading.service.Spec, slot)).length
+    const there = slots.filter((slot) => isServingOrDone(reading.service.Spec, slot)).length
     if (there !== slots.length) this.#done = false
     for (const [node, task] of byNode) {
       if (this.#done || byNode.size > MAX_LINES) continue

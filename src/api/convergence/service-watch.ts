@@ -20,7 +20,7 @@ import {
   hasEnded,
   isDone,
   isLive,
-  isThere,
+  isServingOrDone,
   mayExit,
   monitorNs,
   newestFirst,
@@ -115,7 +115,7 @@ export class ServiceWatch {
   #problem = ''
   #hint: string | undefined
   /** Ids of the tasks that were seen running while their slot was in a crash loop. */
-  readonly #onTrial = new Set<string>()
+  readonly #onProbation = new Set<string>()
   /** The managers' wall time minus the caller's `nowMs`, estimated from the timestamps of tasks. */
   #wallOffsetMs = Number.NEGATIVE_INFINITY
   readonly #noProgress = new NoProgressTimer()
@@ -134,7 +134,7 @@ export class ServiceWatch {
     // Until the update begins, ignore the tasks of an earlier attempt with the same spec.
     const counts = (task: TaskJson): boolean => isNew(task) || !awaitsUpdate(service) || hasDoneItsWork(task, reading)
     const tasks = this.#remember(reading).filter(counts)
-    const troubled = lastTroubled(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks)
+    const troubled = lastWithError(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks)
     if (troubled)
       [this.#problem, this.#hint] = [errorOf(troubled) || this.#problem, failureHint(slotTask(troubled)) ?? this.#hint]
     if (state === 'rollback_started') {
@@ -242,8 +242,8 @@ export class ServiceWatch {
       const { last, timesWithSpec: times } = slot.series
       // The slot has failed again if no task serves, or if a task that an earlier reading saw running has since failed. The second test is
       // needed because, with a short restart delay, every reading may find some task running.
-      const hasFailed = this.#onTrial.delete(last?.id ?? '') || !slot.serving
-      if (slot.serving) this.#onTrial.add(slot.serving.id)
+      const hasFailed = this.#onProbation.delete(last?.id ?? '') || !slot.serving
+      if (slot.serving) this.#onProbation.add(slot.serving.id)
       const isOld = last ? this.#before.has(last.id) : this.#first.has(slot.task.id)
       if (!hasFailed || times < FAILURES_IN_A_LOOP || isOld) continue
       const verb = last?.status.state === 'complete' ? 'ended' : 'failed'
@@ -284,7 +284,7 @@ export class ServiceWatch {
   #coming(reading: Reading, { slots }: Step, nowMs: number, wallMs: number): Stage {
     const { service, tasks } = reading
     this.#startedAtMs ??= nowMs
-    const missing = slots.filter((slot) => !isThere(service.Spec, slot) && slot.kind !== 'given-up')
+    const missing = slots.filter((slot) => !isServingOrDone(service.Spec, slot) && slot.kind !== 'given-up')
     const waits = missing.flatMap(({ task }): readonly Lack[] => {
       const wait = taskWait(task, wallMs)
       if (!wait || wait.For === 'restart-delay') return []
@@ -419,11 +419,11 @@ function nowhere({ TaskTemplate: task }: ServiceSpec, nodes: readonly NodeJson[]
 
 /** The latest error of any task, or '' if no task has an error. */
 function problemOf(tasks: readonly TaskJson[]): string {
-  const latest = lastTroubled(tasks)
+  const latest = lastWithError(tasks)
   return latest ? errorOf(latest) : ''
 }
 
-function lastTroubled(tasks: readonly TaskJson[]): TaskJson | undefined {
+function lastWithError(tasks: readonly TaskJson[]): TaskJson | undefined {
   return tasks
     .filter(({ Status }) => Status.Err || Status.Cause)
     .toSorted((a, b) => compareText(b.Status.Timestamp ?? '', a.Status.Timestamp ?? ''))[0]

@@ -32,7 +32,8 @@ export function mayExit(spec: ServiceSpec): boolean {
   return isJob || (Condition || 'any') !== 'any' || MaxAttempts > 0 || Delay > monitorNs(spec)
 }
 
-export const isThere = (spec: ServiceSpec, slot: Slot): boolean => slot.serving !== undefined || isDone(spec, slot)
+export const isServingOrDone = (spec: ServiceSpec, slot: Slot): boolean =>
+  slot.serving !== undefined || isDone(spec, slot)
 
 export const isLive = ({ DesiredState: desired }: TaskJson): boolean =>
   desired === 'ready' || desired === 'running' || desired === 'complete'

@@ -11,7 +11,7 @@ import {
   type ServiceRoutes,
   UNAVAILABLE,
 } from '../routes/route.ts'
-import { type Address, orElse, wwwTwin } from '../routes/route-values.ts'
+import { type Address, orElse, wwwCounterpart } from '../routes/route-values.ts'
 import { nameProblem } from '../settings/refusals.ts'
 import { HTTP_LABEL, ROUTE_HEADERS, ROUTE_OPTIONS, ROUTES } from '../settings/routes.ts'
 import { settingValue, type ValueOf } from '../settings/setting.ts'
@@ -96,7 +96,7 @@ function routesOf(text: string, given: GivenOptions): readonly Route[] {
   }
   for (const route of given.www ? [...routes.values()] : []) {
     const { scheme, host } = route
-    const twin = wwwTwin(host)
+    const twin = wwwCounterpart(host)
     if (twin === undefined) continue
     const headers = route.steps.filter(({ kind }) => kind === 'headers')
     imply({ ...route, host: twin, steps: [...headers, { kind: 'redirect', scheme, host, permanent: true }] })

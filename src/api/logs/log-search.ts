@@ -81,22 +81,22 @@ export class LogSearch {
       hasDetails ||= stream === STREAM.details
       return !isLine(stream) || pattern.test(messageOf(payload, hasDetails))
     }
-    const seam = new Seam()
+    const resumePoint = new ResumePoint()
     let rest = options
     if (options.tail) {
       const last = new LastLines(options.tail)
       for await (const frames of framesOf(open({ ...options, tail: undefined, follow: false }))) {
-        seam.pass(frames)
+        resumePoint.pass(frames)
         const found = await this.filter(frames, matches, signal)
         yield joinFrames(found.filter(({ stream }) => !isLine(stream)))
         for (const frame of found) if (isLine(frame.stream)) last.add(frame)
       }
       yield* last.all()
       if (!options.follow || signal.aborted) return
-      rest = { ...options, tail: undefined, since: seam.since ?? options.since }
+      rest = { ...options, tail: undefined, since: resumePoint.since ?? options.since }
     }
     for await (const frames of framesOf(open(rest)))
-      yield joinFrames(await this.filter(seam.beyond(frames), matches, signal))
+      yield joinFrames(await this.filter(resumePoint.beyond(frames), matches, signal))
   }
 
   /** Calls `work` until it returns false or the slice is used up. */
@@ -118,7 +118,7 @@ export class LogSearch {
  * Remembers where one read of a log ended, so that a second read can continue there. The second read starts at the last timestamp, and so
  * gets the lines with that timestamp again; `beyond` drops these duplicates.
  */
-class Seam {
+class ResumePoint {
   #stamp = ''
   #repeated = 0
 

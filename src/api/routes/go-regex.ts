@@ -42,7 +42,7 @@ export function quoted(text: string): string {
 }
 
 function compiles(text: string): boolean {
-  let [depth, ofSigns, ofGroups] = [0, 1, 1]
+  let [depth, maxAtomCount, groupCountProduct] = [0, 1, 1]
   let last: 'sign' | 'group' | undefined
   const tokens = new RegExp(TOKEN)
   while (tokens.lastIndex < text.length) {
@@ -54,11 +54,11 @@ function compiles(text: string): boolean {
     if (repeat && (!last || (most && Number(most) < Number(least)))) return false
     if (set && !hasValidRanges(set)) return false
     const count = Math.max(1, Number(most || least))
-    if (last === 'group') ofGroups *= count
-    else ofSigns = Math.max(ofSigns, count)
+    if (last === 'group') groupCountProduct *= count
+    else maxAtomCount = Math.max(maxAtomCount, count)
     last = close ? 'group' : open || anchor || repeat ? undefined : 'sign'
   }
-  return depth === 0 && ofSigns * ofGroups <= Math.min(MAX_COUNT, MAX_SIZE / text.length)
+  return depth === 0 && maxAtomCount * groupCountProduct <= Math.min(MAX_COUNT, MAX_SIZE / text.length)
 }
 
 function hasValidRanges(set: string): boolean {

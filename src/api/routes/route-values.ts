@@ -152,7 +152,7 @@ export function addressOf(text: string): Address {
  * Adds `www.` to the host, or removes it if the host has it. Returns undefined for a wildcard.
  * @throws {ValueError}
  */
-export function wwwTwin(host: string): string | undefined {
+export function wwwCounterpart(host: string): string | undefined {
   if (host.startsWith('*.')) return undefined
   return host.startsWith('www.') ? host.slice('www.'.length) : hostOf(`www.${host}`)
 }

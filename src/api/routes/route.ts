@@ -187,12 +187,12 @@ export interface ServiceRoutes {
 }
 
 /** Headers that only describe how a request arrived. Any other header that a label sets may tell the task who the client is. */
-const HEADER_OF_THE_WAY =
+const TRANSPORT_HEADER =
   /^(Host|Connection|Upgrade|X-Script-Name|X-Scheme|X-Forwarded-(Proto|Protocol|Scheme|Ssl|Host|Port|Prefix))$/
 
 /** Whether the step is a guard: without it, a client could gain access that it should not have. */
 export function isGuard(step: Step | RouteStep): boolean {
-  if (step.kind === 'headers') return step.request.some(({ name }) => !HEADER_OF_THE_WAY.test(name))
+  if (step.kind === 'headers') return step.request.some(({ name }) => !TRANSPORT_HEADER.test(name))
   return step.kind === 'allow-hosts' || checksClient(step)
 }
 

@@ -133,11 +133,11 @@ type Fields = Readonly<Record<string, unknown>>
 /** Returns paths such as `TaskTemplate.ContainerSpec.Env[PASSWORD]`, `Labels[a.b]` or `rootCa.joinTokens.worker`. */
 export function changedFields(before: StoreObject, after: StoreObject): readonly string[] {
   const paths: string[] = []
-  compare(askedFor(before), askedFor(after), '', paths)
+  compare(auditedFields(before), auditedFields(after), '', paths)
   return paths
 }
 
-function askedFor(object: StoreObject): Fields {
+function auditedFields(object: StoreObject): Fields {
   if (object.kind === 'service') return { ...object.spec, RegistryAuth: object.registryAuth }
   const { meta: _, spec, ...rest } = { spec: {}, ...object }
   return { ...spec, ...rest }

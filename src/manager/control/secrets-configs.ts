@@ -77,11 +77,11 @@ export function listSecretsOrConfigs<K extends Kind>(
   kind: K,
   filters: Filters,
 ): readonly ObjectsByKind[K][] {
-  const byWho = ['names', 'name', 'id'].filter((name) => filters.has(name))
+  const identityFilters = ['names', 'name', 'id'].filter((name) => filters.has(name))
   return view.list(kind).filter((object) => {
     const name = object.spec.Name ?? ''
     const meant =
-      byWho.length === 0 ||
+      identityFilters.length === 0 ||
       (filters.get('names') ?? []).includes(name) ||
       (filters.has('name') && beginsWithOne(filters, 'name', name)) ||
       (filters.has('id') && beginsWithOne(filters, 'id', object.id))

@@ -58,7 +58,7 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
     TaskID: task.id,
     What,
   })
-  const events = [event(task.meta.createdAt, makerOf(task), whyMade(view, task))]
+  const events = [event(task.meta.createdAt, creatorOf(task), whyCreated(view, task))]
   if (task.placement) events.push(event(task.placement.at, 'scheduler', placementText(view, task)))
   const { state, timestamp } = task.status
   const toldToStop = !isLive(task)
@@ -90,14 +90,14 @@ function stateText(task: Task): string {
   return text && text !== state ? `${state}: ${text}` : state
 }
 
-function makerOf({ origin }: Task): string {
+function creatorOf({ origin }: Task): string {
   if (origin?.kind === 'restart') return 'restart supervisor'
   if (origin?.kind === 'move') return 'rebalancer'
   if (origin?.kind === 'volume') return 'volume keeper'
   return origin?.kind === 'update' ? 'updater' : 'orchestrator'
 }
 
-export function whyMade(view: StoreView, task: Task): string {
+export function whyCreated(view: StoreView, task: Task): string {
   const { origin, startAfter } = task
   const predecessor = origin?.predecessorId ? view.get('task', origin.predecessorId) : undefined
   switch (origin?.kind) {

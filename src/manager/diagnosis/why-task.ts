@@ -25,7 +25,7 @@ import {
   successorOf,
   taskEvents,
   type WhyOptions,
-  whyMade,
+  whyCreated,
   whyStopped,
 } from './why-history.ts'
 import { awaitsNode, placementOf, placementSummary, roomHolders } from './why-placement.ts'
@@ -40,7 +40,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
     ...taskObstacles(view, task),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     ...[failureHint(task) ?? []].flat(),
-    whyMade(view, task),
+    whyCreated(view, task),
     ...(task.placement ? [placementText(view, task)] : []),
     ...view.volumesOfSlot(task.serviceName, task.slot).flatMap((volume) => volumeLines(view, volume, options.nowMs)),
     ...(service?.problem ? [`the service has a problem: ${service.problem.message}`] : []),
@@ -137,11 +137,11 @@ function afterEnd(view: StoreView, service: Service | undefined, task: Task, slo
   const run = service.runs?.history.find(({ iteration }) => iteration === (task.jobIteration ?? 0))
   if (run?.outcome) return `it is not replaced: run ${run.number} has ended (${run.outcome})`
   if (shouldRestart(service, task, slot)) return 'the restart supervisor is about to replace it'
-  return `it is not replaced: ${restText(task)}`
+  return `it is not replaced: ${noRestartText(task)}`
 }
 
 /** Why the restart policy does not restart the task, as a text for users. */
-export function restText(task: Task): string {
+export function noRestartText(task: Task): string {
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
   if (condition === 'none') return 'the restart condition is none'
   if (condition === 'on-failure' && task.status.state === 'complete') {

@@ -62,7 +62,11 @@ function contentOf(channel: ChannelSettings, message: Message): Content | undefi
       return json(discordBody(title, message))
     case 'ntfy':
       return {
-        headers: { 'content-type': 'text/plain; charset=utf-8', title, ...NTFY_STYLES[worstNews(message) ?? 'none'] },
+        headers: {
+          'content-type': 'text/plain; charset=utf-8',
+          title,
+          ...NTFY_STYLES[highestSeverity(message) ?? 'none'],
+        },
         body: chatText(message, NTFY_BYTES),
       }
   }
@@ -113,7 +117,7 @@ function chatTitle(clusterName: string, { kind, alerts, leftOut }: Message): str
 }
 
 /** The highest severity among the open alerts that the message lists; undefined if it lists only resolved ones. */
-function worstNews(message: Message): Severity | undefined {
+function highestSeverity(message: Message): Severity | undefined {
   const open = listed(message).filter(({ state }) => state !== 'ended')
   return open.some(({ severity }) => severity === 'critical') ? 'critical' : open[0]?.severity
 }

@@ -37,7 +37,7 @@ export function nextAlerts(channel: Channel, watch: ProblemWatch, wallMs: number
  * The channel's alerts plus those of `news` that it does not have yet; undefined if there are none to add. A channel that must wait for its
  * rate limit stores new alerts this way, so that it can report them later.
  */
-export function withBeginnings({ alerts }: Channel, news: readonly Alert[]): readonly Alert[] | undefined {
+export function withNewAlerts({ alerts }: Channel, news: readonly Alert[]): readonly Alert[] | undefined {
   const known = new Set(alerts.map(({ id }) => id))
   const begun = news.filter(({ id }) => !known.has(id))
   return begun.length > 0 ? [...alerts, ...begun] : undefined

@@ -11,8 +11,8 @@ import type { LoopOptions } from '../loop/loop-options.ts'
 import { changeChannel } from './change-channel.ts'
 import { channelRequest } from './channel-request.ts'
 import { afterDelivery, dueMessage, type Message, redactedMessage } from './message.ts'
-import { nextAlerts, withBeginnings } from './next-alerts.ts'
-import { hasTurn, isUrgent, nextOutcome, waitMs } from './pace.ts'
+import { nextAlerts, withNewAlerts } from './next-alerts.ts'
+import { isUrgent, isWithinRateLimit, nextOutcome, waitMs } from './pace.ts'
 import { ProblemWatch } from './problem-watch.ts'
 import type { Sender } from './sender.ts'
 
@@ -105,10 +105,10 @@ export class Notifier {
     if (stored.type === 'heartbeat') return this.#attempt(stored, undefined, signal)
     if (isMuted(stored, clock.wallMs())) return
     const news = nextAlerts(stored, this.#watch, clock.wallMs())
-    const mayTell = hasTurn(stored, clock.wallMs()) || isUrgent(stored, news ?? stored.alerts, clock.wallMs())
-    const alerts = mayTell ? news : withBeginnings(stored, news ?? [])
+    const maySend = isWithinRateLimit(stored, clock.wallMs()) || isUrgent(stored, news ?? stored.alerts, clock.wallMs())
+    const alerts = maySend ? news : withNewAlerts(stored, news ?? [])
     if (alerts) await this.#store(stored.id, () => ({ alerts }), signal)
-    if (!mayTell) return
+    if (!maySend) return
     const channel = view.get('channel', stored.id)
     const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
     if (message && !isMuted(channel, clock.wallMs()))

@@ -23,7 +23,7 @@ const USUAL: Pace = { intervalMs: 300_000 }
 /** ntfy.sh accepts 250 messages a day, and then refuses even urgent ones. This rate allows at most 221 a day. */
 const NTFY: Pace = { intervalMs: 420_000, reserve: 5 }
 
-export function hasTurn(channel: Paced, wallMs: number): boolean {
+export function isWithinRateLimit(channel: Paced, wallMs: number): boolean {
   return debtMs(channel, wallMs) <= (BURST - 1) * paceOf(channel).intervalMs
 }
 

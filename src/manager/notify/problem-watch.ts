@@ -8,7 +8,7 @@ import { backoffMs } from '../../lib/async/backoff.ts'
 /** How long a problem must last before it is reported, and how long it must be gone before it is reported as resolved. */
 export const SETTLE_MS = 30_000
 /** Each time a problem returns, it must stay away twice as long before it counts as resolved. */
-const CALM_MS = { first: SETTLE_MS, max: 16 * 60_000 }
+const RESOLVE_DELAY_MS = { first: SETTLE_MS, max: 16 * 60_000 }
 /** After a problem has been gone for this long, its count of returns is forgotten. */
 const MEMORY_MS = 3_600_000
 /** Maximum time counted between two observations: a leader that was stalled does not know what happened meanwhile. */
@@ -87,12 +87,12 @@ export class ProblemWatch {
   endedForMs(id: string): number {
     const seen = this.#seen.get(id)
     if (!seen) return this.#watchedMs - SETTLE_MS
-    return seen.goneMs === undefined ? -1 : seen.goneMs - calmMs(seen)
+    return seen.goneMs === undefined ? -1 : seen.goneMs - resolveDelayMs(seen)
   }
 }
 
-function calmMs({ returns }: SeenProblem): number {
-  return backoffMs(CALM_MS, returns)
+function resolveDelayMs({ returns }: SeenProblem): number {
+  return backoffMs(RESOLVE_DELAY_MS, returns)
 }
 
 function seenAgain(before: SeenProblem | undefined, problem: ProblemJson, stepMs: number): SeenProblem {
@@ -100,7 +100,7 @@ function seenAgain(before: SeenProblem | undefined, problem: ProblemJson, stepMs
   const fresh = { problem, wasCritical: isCritical, seenMs: 0, goneMs: undefined, returns: before?.returns ?? 0 }
   if (!before) return fresh
   const hasSettled = before.seenMs >= SETTLE_MS
-  if ((before.goneMs ?? 0) >= (hasSettled ? calmMs(before) : SETTLE_MS))
+  if ((before.goneMs ?? 0) >= (hasSettled ? resolveDelayMs(before) : SETTLE_MS))
     return { ...fresh, returns: before.returns + Number(hasSettled) }
   // A warning that turns critical is treated as a new problem, and must last for SETTLE_MS again.
   if (isCritical && !before.wasCritical) return fresh

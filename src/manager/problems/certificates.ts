@@ -6,7 +6,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { certificateState } from '../http/certificate-state.ts'
 import { routeTable } from '../http/route-table.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'
-import { shownOrderText } from '../rbac/shown-texts.ts'
+import { redactedAcmeText } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
 import { command } from './problem.ts'
@@ -37,7 +37,7 @@ export function webCertificateProblems(view: StoreView, nowMs: number): readonly
       Kind: 'certificate',
       Severity: hasNone || leftMs < 3 * DAY_MS ? 'critical' : 'warning',
       Summary: `the certificate of ${host} ${summary}`,
-      Cause: redactedText(view, state.problems.map(shownOrderText).join('; '), service),
+      Cause: redactedText(view, state.problems.map(redactedAcmeText).join('; '), service),
       Advice: isOwn
         ? 'Give the route a secret with a new certificate.'
         : `Remove the cause, and order again with \`${command('route', 'renew', host)}\`.`,

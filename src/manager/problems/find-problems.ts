@@ -17,7 +17,7 @@ import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { routeProblems, serviceProblem } from './services.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { releaseProblems, updateProblem } from './updates.ts'
-import { volumesInTrouble } from './volumes.ts'
+import { problemsOfVolumes } from './volumes.ts'
 
 /**
  * Lists the problems: critical ones first, then the oldest. Each key appears once.
@@ -105,7 +105,7 @@ function problemsOf(
     ...ofJobs,
     ...releaseProblems(view, nowMs),
     ...ofUpdates,
-    ...volumesInTrouble(view, nowMs),
+    ...problemsOfVolumes(view, nowMs),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),
     ...storeSizeProblems(view),

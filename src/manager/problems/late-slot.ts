@@ -8,7 +8,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { slotName } from '../diagnosis/why-history.ts'
 import { awaitsNode, roomHolders } from '../diagnosis/why-placement.ts'
-import { restText, taskObstacles } from '../diagnosis/why-task.ts'
+import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
@@ -35,7 +35,7 @@ export function lateSlot(
   isStillListed = false,
 ): LateSlot | undefined {
   const { task } = slot
-  if (!isLive(task)) return { since: task.meta.updatedAt, cause: () => restingText(view, task) }
+  if (!isLive(task)) return { since: task.meta.updatedAt, cause: () => notRestartedText(view, task) }
   const before = predecessorOf(view, task)
   const cause = () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before)
   const first = firstAttempt(view, task)
@@ -77,7 +77,7 @@ function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number)
   const wait = taskWait(task, nowMs)?.For
   if (wait === 'readiness') return parseTime(task.meta.createdAt) + StartPeriod / 1e6 - parseTime(task.meta.updatedAt)
   if (wait !== 'node' && wait !== 'volume' && wait !== 'volume-move') return startingMs
-  if (wait === 'volume-move' || (wait === 'volume' && view.volumesOfService(task.serviceName).some(isOnItsWay)))
+  if (wait === 'volume-move' || (wait === 'volume' && view.volumesOfService(task.serviceName).some(isMoving)))
     return Number.POSITIVE_INFINITY
   // Allow the longer timeout while the predecessor still runs, because it may hold the port or the memory that the task needs.
   const before = predecessorOf(view, task)
@@ -90,12 +90,12 @@ function isUnallocated({ problem }: Service, { status }: Task): boolean {
 }
 
 /** Whether the volume is being moved without a problem. Its task is then never late, because a move may take any time. */
-function isOnItsWay({ move, problem }: Volume): boolean {
+function isMoving({ move, problem }: Volume): boolean {
   return move !== undefined && problem === undefined
 }
 
-function restingText(view: StoreView, task: Task): string {
-  return `${slotName(view, task)} is not restarted, because ${restText(task)}: ${failureText(task)}`
+function notRestartedText(view: StoreView, task: Task): string {
+  return `${slotName(view, task)} is not restarted, because ${noRestartText(task)}: ${failureText(task)}`
 }
 
 function waitingText(view: StoreView, task: Task, before: Task | undefined): string {

@@ -106,9 +106,9 @@ function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSl
 /** Reports a task that counts as running but does not listen on its published port, so that clients are refused. */
 function notListening(view: StoreView, { id, spec }: Service): Finding | undefined {
   const published = targetPorts(spec.EndpointSpec)
-  const isDeaf = (task: Task): boolean =>
+  const missesPort = (task: Task): boolean =>
     serves(task) && (task.status.missedPorts ?? []).some((port) => published.includes(port))
-  const task = view.tasksOfService(id).find(isDeaf)
+  const task = view.tasksOfService(id).find(missesPort)
   return (
     task && {
       Kind: 'service-stuck',

@@ -16,7 +16,7 @@ import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 /** Grace period for a failed copy: it is retried soon, and its target may only be restarting. */
 const COPY_TIMEOUT_MS = 2 * 60_000
 
-export function volumesInTrouble(view: StoreView, nowMs: number): readonly ProblemJson[] {
+export function problemsOfVolumes(view: StoreView, nowMs: number): readonly ProblemJson[] {
   return view.list('volume').flatMap((volume) => {
     const isDiverged = volume.rivals !== undefined && rivalsOf(view, volume).length > 0
     const { id, spec, slots } = volume
@@ -28,7 +28,7 @@ export function volumesInTrouble(view: StoreView, nowMs: number): readonly Probl
     }
     // Diverged volumes of the same name share one problem.
     if (isDiverged || volume.presence === 'missing')
-      return listed(`volume/${isDiverged ? spec.Name : id}`, inDoubt(view, volume, isDiverged, nowMs))
+      return listed(`volume/${isDiverged ? spec.Name : id}`, missingOrDiverged(view, volume, isDiverged, nowMs))
     // A recovery from a copy is listed under its own key, so that another problem of the volume cannot hide that writes were lost.
     return [
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
@@ -37,7 +37,7 @@ export function volumesInTrouble(view: StoreView, nowMs: number): readonly Probl
   })
 }
 
-function inDoubt(view: StoreView, volume: Volume, isDiverged: boolean, nowMs: number): Finding {
+function missingOrDiverged(view: StoreView, volume: Volume, isDiverged: boolean, nowMs: number): Finding {
   return {
     Kind: 'volume',
     Severity: 'critical',

@@ -114,7 +114,7 @@ export function folderProblem(folder: string): string | undefined {
 }
 
 /** Whether a user with access to `outer` could replace `inner` by a symbolic link. */
-export function undermines(outer: string, inner: string): boolean {
+export function canReplaceFolder(outer: string, inner: string): boolean {
   return !outer.endsWith(READ_ONLY_SUFFIX) && isBelow(pathOf(inner), outer)
 }
 

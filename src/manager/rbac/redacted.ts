@@ -31,7 +31,7 @@ import {
   shownSpec,
   shownTaskSpec,
 } from './hidden-values.ts'
-import { shownOrderText, withoutValues } from './shown-texts.ts'
+import { redactedAcmeText, withoutValues } from './shown-texts.ts'
 
 /**
  * How each kind is redacted. The results are cached, so a function may depend only on the rights by which `copiesFor` selects the cache.
@@ -197,9 +197,9 @@ function certificate(stored: Certificate): Certificate {
   return {
     ...stored,
     keyPem: '',
-    issuer: shownOrderText(stored.issuer),
+    issuer: redactedAcmeText(stored.issuer),
     order: undefined,
-    failure: failure && { ...failure, message: shownOrderText(failure.message), settings: '' },
+    failure: failure && { ...failure, message: redactedAcmeText(failure.message), settings: '' },
   }
 }
 

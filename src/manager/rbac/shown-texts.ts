@@ -31,7 +31,7 @@ const VALUES = {
 export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): string {
   if (text === '') return text
   let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
-  for (const value of tellingValues(spec, rights)) shown = shown.replaceAll(value, HIDDEN)
+  for (const value of redactableValues(spec, rights)) shown = shown.replaceAll(value, HIDDEN)
   shown = shown.replace(/(the copy hook in [^:]*): .*/s, `$1: ${HIDDEN}`)
   const output = seesEnvironment(rights) ? -1 : shown.indexOf(BEFORE_HOOK_OUTPUT)
   if (output >= 0) shown = `${shown.slice(0, output)}${BEFORE_HOOK_OUTPUT}${HIDDEN}`
@@ -43,13 +43,13 @@ export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): 
  * Redacts a text about an ACME order. The output of the DNS hook may contain the provider's login, and the path of an ACME server's URL may
  * be a token.
  */
-export function shownOrderText(text: string): string {
+export function redactedAcmeText(text: string): string {
   return text
     .replace(/(the DNS hook failed).*/s, `$1: ${HIDDEN}`)
     .replace(/(https?:\/\/)(?:[^\s/@]*@)?([^\s/]+)\S*/g, '$1$2')
 }
 
-function tellingValues(spec: ServiceSpec, rights: Rights): readonly string[] {
+function redactableValues(spec: ServiceSpec, rights: Rights): readonly string[] {
   const known = seesEnvironment(rights) ? VALUES.with : VALUES.without
   const values = known.get(spec) ?? hiddenValues(spec, rights).filter(({ length }) => length >= TELLING_LENGTH)
   known.set(spec, values)

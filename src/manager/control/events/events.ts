@@ -78,7 +78,7 @@ function releaseEvent(old: Release | undefined, next: Release): ClusterEvent | u
 
 /** Engines report the creation and removal of volumes, so the cluster only reports a change of node and new problems. */
 function volumeEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
-  if (old.nodeId === next.nodeId) return troubleEvent(view, old, next)
+  if (old.nodeId === next.nodeId) return volumeProblemEvent(view, old, next)
   const recovery = next.recovery?.at === old.recovery?.at ? undefined : next.recovery
   const copy = recovery && { 'copy.age': `${lostSeconds(recovery)}s`, 'copy.time': recovery.takenAt }
   return {
@@ -90,7 +90,7 @@ function volumeEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent |
   }
 }
 
-function troubleEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
+function volumeProblemEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
   const { spec, nodeId, rivals, problem, meta } = next
   const event = (action: ClusterEvent['action'], more: ClusterEvent['attributes']): ClusterEvent => ({
     type: 'volume',

@@ -4,7 +4,7 @@ import type { StoreObject } from '../../../api/objects.ts'
 import { type Rights, sees } from '../../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { redactedText } from '../../rbac/scoped-view.ts'
-import { shownOrderText, withoutValues } from '../../rbac/shown-texts.ts'
+import { redactedAcmeText, withoutValues } from '../../rbac/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { ClusterEvent } from './events.ts'
 
@@ -39,7 +39,7 @@ export function shownEvent(view: StoreView, rights: Rights, { owner, ...event }:
     if (!TEXTS.has(name)) return [name, value]
     return [
       name,
-      redactedText(view, owner.kind === 'certificate' ? shownOrderText(value) : withoutValues(value, {}, rights)),
+      redactedText(view, owner.kind === 'certificate' ? redactedAcmeText(value) : withoutValues(value, {}, rights)),
     ]
   }
   return { ...event, attributes: Object.fromEntries(Object.entries(event.attributes).map(shown)) }

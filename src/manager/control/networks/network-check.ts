@@ -124,7 +124,7 @@ function stateOf({ sent, answered, mtuPasses }: ProbeResult): string {
   return mtuPasses ? 'ok' : 'mtu'
 }
 
-interface Circumstances {
+interface ProbeContext {
   readonly from: string
   readonly fromId: string
   readonly to: string
@@ -136,7 +136,7 @@ interface Circumstances {
 }
 
 /** Text for users with a hint what to check; empty if the connection works. */
-function problemOf(result: ProbeResult, { from, fromId, to, network, view, results, cause }: Circumstances): string {
+function problemOf(result: ProbeResult, { from, fromId, to, network, view, results, cause }: ProbeContext): string {
   const { kind, state, address, sent, answered, mtu } = result
   if (kind === 'control') {
     if (state === 'open') return ''

@@ -16,7 +16,7 @@ import { routeTable } from '../../http/route-table.ts'
 import { middlewareFinder, routeReader } from '../../http/service-routes.ts'
 import { shortUrl } from '../../http/sites.ts'
 import { isScoped, redactedAnswer, storedObject, wholeView } from '../../rbac/scoped-view.ts'
-import { shownOrderText } from '../../rbac/shown-texts.ts'
+import { redactedAcmeText } from '../../rbac/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isServing } from '../../tasks/serving.ts'
 
@@ -37,18 +37,18 @@ export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[]
  * How much the texts of problems say. `briefly` leaves out the messages of proxies and of the DNS hook, which may quote other users' routes
  * or credentials.
  */
-type Telling = 'in full' | 'briefly'
+type Verbosity = 'in full' | 'briefly'
 
-function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly RouteJson[] {
+function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readonly RouteJson[] {
   const read = routeReader(view)
-  const general = proxyProblems(view, telling)
+  const general = proxyProblems(view, verbosity)
   const older = olderProxies(view)
   const lost = lostProxies(view)
   const shared = middlewareFinder(view)
   const failing = routeErrors(view)
   const unread = new Map(view.httpBackends().map(({ id, spec }) => [id, unreadLabels(spec.Labels, shared)]))
   return [...routeTable(view)].flatMap(([host, routes]) => {
-    const state = told(certificateState(view, host, routes, nowMs), telling)
+    const state = told(certificateState(view, host, routes, nowMs), verbosity)
     const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
     return routes.entries.map((entry): RouteJson => {
       const { service, route, steps, port, tls, problems } = entry
@@ -108,12 +108,12 @@ export function whyRoutes(view: StoreView, service: Service, nowMs: number): rea
   return [...new Set(redactedAnswer(view, all, service))]
 }
 
-function proxyProblems(view: StoreView, telling: Telling): readonly string[] {
+function proxyProblems(view: StoreView, verbosity: Verbosity): readonly string[] {
   const obstacle = proxyObstacle(view)
   if (obstacle) return [obstacle]
   return proxyNodes(view).length === 0
     ? [`no proxy runs yet: see "swarmctl why ${PROXY_SERVICE}"`]
-    : loadProblems(view, telling).slice(0, 1)
+    : loadProblems(view, verbosity).slice(0, 1)
 }
 
 function lostProxies(view: StoreView): readonly string[] {
@@ -131,20 +131,20 @@ function olderProxies(view: StoreView): string | undefined {
   return names.length > 0 ? `on ${names.slice(0, MAX_LINES).join(', ')}: upgrade swarmd or Caddy there` : undefined
 }
 
-function loadProblems(view: StoreView, telling: Telling): readonly string[] {
+function loadProblems(view: StoreView, verbosity: Verbosity): readonly string[] {
   return proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
     typeof report?.Problem === 'string' && report.Problem
       ? [
-          `the proxy on ${Hostname}: ${telling === 'briefly' ? 'it has a problem, which admins can read' : report.Problem}`,
+          `the proxy on ${Hostname}: ${verbosity === 'briefly' ? 'it has a problem, which admins can read' : report.Problem}`,
         ]
       : [],
   )
 }
 
-function told(state: CertificateState | undefined, telling: Telling): CertificateState | undefined {
-  if (!state || telling === 'in full') return state
+function told(state: CertificateState | undefined, verbosity: Verbosity): CertificateState | undefined {
+  if (!state || verbosity === 'in full') return state
   return {
-    json: { ...state.json, Issuer: shownOrderText(state.json.Issuer) },
-    problems: state.problems.map(shownOrderText),
+    json: { ...state.json, Issuer: redactedAcmeText(state.json.Issuer) },
+    problems: state.problems.map(redactedAcmeText),
   }
 }

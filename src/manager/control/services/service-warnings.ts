@@ -54,13 +54,13 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
 
 function allWarnings(spec: ServiceSpec): readonly string[] {
   const { TaskTemplate, UpdateConfig, RollbackConfig } = spec
-  const horizonMs = healthHorizonMs(TaskTemplate?.ContainerSpec?.Healthcheck)
+  const detectionMs = unhealthyAfterMs(TaskTemplate?.ContainerSpec?.Healthcheck)
   const always = [...loopbackWarnings(spec), ...overlapWarning(spec), ...stepVolumeWarnings(spec)]
-  if (horizonMs === undefined) return always
+  if (detectionMs === undefined) return always
   return [
     ...always,
-    ...monitorWarning('update', UpdateConfig, horizonMs),
-    ...monitorWarning('rollback', RollbackConfig, horizonMs),
+    ...monitorWarning('update', UpdateConfig, detectionMs),
+    ...monitorWarning('rollback', RollbackConfig, detectionMs),
   ]
 }
 
@@ -108,7 +108,7 @@ function loopbackWarnings({ Labels, EndpointSpec }: ServiceSpec): readonly strin
  * How long a container can be unhealthy before its health check reports it; undefined if the spec has no health check. A health check that
  * only the image defines is not known here.
  */
-function healthHorizonMs(check: HealthConfig | undefined): number | undefined {
+function unhealthyAfterMs(check: HealthConfig | undefined): number | undefined {
   const { Test = [], Interval, Retries, StartPeriod = 0 } = check ?? {}
   if (!check || Test[0] === 'NONE' || (Test.length === 0 && !Interval && !Retries && !StartPeriod)) return undefined
   return (StartPeriod + (Interval || DEFAULT_INTERVAL_NS) * (Retries || DEFAULT_RETRIES)) / 1e6
@@ -121,15 +121,15 @@ function healthHorizonMs(check: HealthConfig | undefined): number | undefined {
 function monitorWarning(
   what: 'update' | 'rollback',
   config: UpdateConfig | undefined,
-  horizonMs: number,
+  detectionMs: number,
 ): readonly string[] {
   if (!config) return []
   const { monitorMs, failureAction } = updateSettings(config)
-  if (failureAction === 'continue' || monitorMs >= horizonMs) return []
+  if (failureAction === 'continue' || monitorMs >= detectionMs) return []
   return [
     `the ${what} monitor (${monitorMs / 1e3}s) is shorter than what the health check takes to find a task unhealthy ` +
-      `(${horizonMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
-      `to stop the ${what}; --${what}-monitor ${horizonMs / 1e3}s would see it`,
+      `(${detectionMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
+      `to stop the ${what}; --${what}-monitor ${detectionMs / 1e3}s would see it`,
   ]
 }
 

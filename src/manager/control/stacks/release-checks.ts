@@ -161,14 +161,14 @@ export function checkPreStart(view: StoreView, spec: ServiceSpec, current: Servi
       throw invalidArgument(
         `pre_start runs once, but a global service has a volume ${mount.source} on every node. ${IN_EACH_TASK}`,
       )
-    if (current && hasItsWriter(view, current, mount))
+    if (current && hasSoleWriter(view, current, mount))
       throw invalidArgument(
         `pre_start runs beside the old tasks, but the volume ${mount.source} allows one writer (${WRITERS_LABEL}=1). ${IN_EACH_TASK}, after the old one has stopped; or scale the service to 0 first`,
       )
   }
 }
 
-function hasItsWriter(view: StoreView, service: Service, mount: DataMount): boolean {
+function hasSoleWriter(view: StoreView, service: Service, mount: DataMount): boolean {
   return view.tasksOfService(service.id).some((task) => {
     const old = isLive(task) && dataMounts(task).find(({ source, writes }) => writes && source === mount.source)
     if (!old || task.status.state === 'complete') return false

@@ -53,7 +53,7 @@ export async function deployWithObjects(
   const isRepeated = context.view.get('release', context.objectId) !== undefined
   let stored: StoredRelease
   try {
-    const busy = writes.length > 0 && !isRepeated && (await tryOut(context, caller, stack, request, writes))
+    const busy = writes.length > 0 && !isRepeated && (await dryRunDeployment(context, caller, stack, request, writes))
     if (busy) return busy
     if (!isRepeated) await performAll(context, writes)
     stored = await deployRelease(context, caller, stack, withIds(context.view, request))
@@ -103,7 +103,7 @@ function payloadWrite(kind: 'secret' | 'config', { Spec: spec, Version }: Releas
 }
 
 /** A dry run of the deployment. @returns the answer `busy` if another release must end first */
-async function tryOut(
+async function dryRunDeployment(
   context: ControlContext,
   caller: Caller,
   stack: string,

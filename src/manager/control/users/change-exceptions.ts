@@ -9,7 +9,13 @@ import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { routeTable } from '../../http/route-table.ts'
-import { EXCEPTION_KINDS, mapExceptions, portsOverlap, spelledExceptions, undermines } from '../../rbac/exceptions.ts'
+import {
+  canReplaceFolder,
+  EXCEPTION_KINDS,
+  mapExceptions,
+  portsOverlap,
+  spelledExceptions,
+} from '../../rbac/exceptions.ts'
 import { serviceViolations } from '../../rbac/rules/service-rules.ts'
 import { stackIn } from '../../rbac/rules/stack-names.ts'
 import { isLocking, type Scope, scopeOf, violationKey } from '../../rbac/rules/violation.ts'
@@ -27,7 +33,7 @@ export async function allow(context: ControlContext, stack: string, given: Excep
     const next = spelledExceptions(mapExceptions((kind) => [...new Set([...exceptions[kind], ...added[kind]])]))
     const ingress = added.networks.find((name) => view.byName('network', name)?.spec.Ingress)
     if (ingress) throw refusal(`invalid network "${ingress}": services join the ingress network by publishing a port`)
-    requireApart(view, stack, next.folders, added.folders)
+    requireNoNesting(view, stack, next.folders, added.folders)
     return stored(context, stack, next)
   })
   const { view } = context
@@ -68,14 +74,14 @@ function requested(view: StoreView, stack: string, given: Exceptions): Exception
   return spelledExceptions(given)
 }
 
-function requireApart(view: StoreView, stack: string, own: readonly string[], added: readonly string[]): void {
+function requireNoNesting(view: StoreView, stack: string, own: readonly string[], added: readonly string[]): void {
   const others = view.list('stack').filter(({ name }) => name !== stack)
   for (const { name, folders } of [
     { name: stack, folders: own },
     ...others.map((one) => ({ name: one.name, ...one.exceptions })),
   ]) {
     for (const folder of added) {
-      const other = folders.find((one) => undermines(one, folder) || undermines(folder, one))
+      const other = folders.find((one) => canReplaceFolder(one, folder) || canReplaceFolder(folder, one))
       if (other === undefined) continue
       throw refusal(
         `invalid folder "${folder}": stack ${name} has ${other}, and whoever writes to the outer folder can replace the inner one by a link to /`,

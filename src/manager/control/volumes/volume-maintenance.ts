@@ -82,7 +82,7 @@ export function isRedundant(volume: Volume, answers: Answers): boolean {
   if (!own || own.isEmpty) return own !== undefined
   const { lineage } = own
   const isDescendant = (other: FoundVolume): boolean =>
-    other !== own && canVouch(other) && other.lineage !== undefined && contains(other.lineage, lineage!)
+    other !== own && countsAsBackup(other) && other.lineage !== undefined && contains(other.lineage, lineage!)
   return (
     lineage !== undefined &&
     [...answers.values()].some((one) => typeof one === 'object' && one.volumes.some(isDescendant))
@@ -94,7 +94,7 @@ export function isRedundant(volume: Volume, answers: Answers): boolean {
  * was set aside as a kept volume: the original is the better one to keep, and an older swarmd advances the copy's state number as if the
  * copy were the original.
  */
-function canVouch({ isEmpty, name, labels }: FoundVolume): boolean {
+function countsAsBackup({ isEmpty, name, labels }: FoundVolume): boolean {
   return !isEmpty && !(KEPT_LABEL in labels && name.endsWith(KEPT_COPY_SUFFIX))
 }
 
@@ -220,7 +220,7 @@ export async function pruneVolumes(context: MaintenanceContext): Promise<VolumeP
       const found = needlessCopies(context, nodeId, copies, answers)
       if (found)
         await attempt(
-          `${listerOf(view, nodeId, copies.id) ? '' : 'superseded '}copy of ${found.name} on ${nodeName(view, nodeId)}`,
+          `${volumeWithCopy(view, nodeId, copies.id) ? '' : 'superseded '}copy of ${found.name} on ${nodeName(view, nodeId)}`,
           dropCopies(context, nodeId, copies.id, found.coveredBy),
         )
     }
@@ -238,7 +238,7 @@ function needlessCopies(
   copies: FoundCopies,
   answers: Answers,
 ): { readonly name: string; readonly coveredBy: Lineage | undefined } | undefined {
-  const volume = listerOf(view, nodeId, copies.id) ?? view.get('volume', copies.id)
+  const volume = volumeWithCopy(view, nodeId, copies.id) ?? view.get('volume', copies.id)
   if (keeper.isBusy(copies.id) || (volume && needsCopy(view, volume, nodeId))) return undefined
   const found = eachCopy([copies])
   const name = volume?.spec.Name ?? found[0]?.lineage?.name ?? 'a removed volume'
@@ -251,13 +251,13 @@ function needlessCopies(
         isOriginal(at, other)
           ? covers(other.lineage, lineage)
           : other.lineage !== undefined && lineage !== undefined && contains(other.lineage, lineage)
-      if (canVouch(other) && found.every(hasAll)) return { name, coveredBy: other.lineage }
+      if (countsAsBackup(other) && found.every(hasAll)) return { name, coveredBy: other.lineage }
     }
   }
   return undefined
 }
 
-function listerOf(view: StoreView, nodeId: string, id: string): Volume | undefined {
+function volumeWithCopy(view: StoreView, nodeId: string, id: string): Volume | undefined {
   return view
     .volumesCopiedTo(nodeId)
     .find((volume) => volume.copies.some((copy) => copy.nodeId === nodeId && storedAs(volume, copy) === id))
@@ -270,7 +270,7 @@ function dropCopies(
   coveredBy: Lineage | undefined,
 ): Promise<void> {
   const { view, proposer, commands, surveyor, signal } = context
-  const volume = listerOf(view, nodeId, id)
+  const volume = volumeWithCopy(view, nodeId, id)
   return surveyor.dropping(async () => {
     if (volume)
       await proposer.propose([updated(volume, { copies: volume.copies.filter((copy) => copy.nodeId !== nodeId) })])

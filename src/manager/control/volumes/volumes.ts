@@ -89,13 +89,13 @@ export async function moveVolume(context: ControlContext, id: string, node: stri
     const { nodeId, move } = findVolume(view, id)
     if ((move?.toNodeId ?? nodeId) === toNodeId) return undefined
     const group = idleGroup(view, id, 'move')
-    const obstacle = moveObstacle(view, group, toNodeId) || looseWriter(view, group)
+    const obstacle = moveObstacle(view, group, toNodeId) || unpinnedWriterObstacle(view, group)
     if (obstacle) throw refused('move', group, obstacle)
     return withMove(group, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
   })
 }
 
-function looseWriter(view: StoreView, group: VolumeGroup): string {
+function unpinnedWriterObstacle(view: StoreView, group: VolumeGroup): string {
   const loose = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing').find((task) =>
     dataMounts(task).some((mount) =>
       group.some((volume) => volume.spec.Name === mount.name && !stays(view, task.serviceId, mount, volume)),

@@ -40,7 +40,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
       ...(node.dataPath?.problems ?? []).map(({ message }) => message),
       ...volumes(view, node),
       ...waitingFor(view, info),
-      ...putBack(view, info, tasks, nowMs),
+      ...failurePenalties(view, info, tasks, nowMs),
       ...resources(info),
     ],
     Waits: [],
@@ -115,7 +115,7 @@ function waitingFor(view: StoreView, info: NodeInfo): readonly string[] {
   return lines.length > MAX_SERVICES ? [...lines.slice(0, MAX_SERVICES), 'and for more services'] : lines
 }
 
-function putBack(view: StoreView, info: NodeInfo, tasks: readonly Task[], nowMs: number): readonly string[] {
+function failurePenalties(view: StoreView, info: NodeInfo, tasks: readonly Task[], nowMs: number): readonly string[] {
   const services = new Set(tasks.filter((task) => task.slot > 0).map((task) => task.serviceId))
   return [...services].flatMap((serviceId) => {
     const service = view.get('service', serviceId)

@@ -18,7 +18,7 @@ import {
   type WhyOptions,
 } from '../../diagnosis/why-history.ts'
 import { awaitsNode, placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
-import { restText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
+import { noRestartText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -182,7 +182,7 @@ function resting(view: StoreView, service: Service, slots: readonly EvaluatedSlo
     !serving && hasEnded(task) && !shouldRestart(service, task, tasks)
   return few(slots.filter(rests), ({ task }) => {
     const error = errorOf(task)
-    return `${slotName(view, task)} ${task.status.state}${error ? ` (${error})` : ''} and is not restarted: ${restText(task)}`
+    return `${slotName(view, task)} ${task.status.state}${error ? ` (${error})` : ''} and is not restarted: ${noRestartText(task)}`
   })
 }
 

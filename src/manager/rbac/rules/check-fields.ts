@@ -9,8 +9,8 @@ export const ANY = 'any'
 type FieldCheck<Value> = (value: Value, scope: Scope) => readonly Violation[]
 
 /** The rule for a field. A field with named subfields cannot be ANY: it needs a rule for each of them. */
-type Verdict<Value> = Value extends readonly (infer Item)[]
-  ? Verdict<Item>
+type FieldRule<Value> = Value extends readonly (infer Item)[]
+  ? FieldRule<Item>
   : Value extends object
     ? string extends keyof Value
       ? typeof ANY
@@ -18,22 +18,22 @@ type Verdict<Value> = Value extends readonly (infer Item)[]
     : typeof ANY
 
 export type Fields<Spec> = {
-  readonly [Name in keyof Spec]-?: FieldCheck<NonNullable<Spec[Name]>> | Verdict<NonNullable<Spec[Name]>>
+  readonly [Name in keyof Spec]-?: FieldCheck<NonNullable<Spec[Name]>> | FieldRule<NonNullable<Spec[Name]>>
 }
 
-type AnyVerdict = typeof ANY | FieldCheck<unknown> | { readonly [name: string]: AnyVerdict }
+type AnyFieldRule = typeof ANY | FieldCheck<unknown> | { readonly [name: string]: AnyFieldRule }
 
 export function checkFields<Spec>(fields: Fields<Spec>, spec: Spec, scope: Scope): readonly Violation[] {
-  return check(fields as AnyVerdict, spec, scope)
+  return check(fields as AnyFieldRule, spec, scope)
 }
 
-function check(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Violation[] {
-  if (verdict === ANY) return []
-  if (typeof verdict === 'function') return verdict(value, scope)
-  if (Array.isArray(value)) return value.flatMap((item) => check(verdict, item, scope))
+function check(fieldRule: AnyFieldRule, value: unknown, scope: Scope): readonly Violation[] {
+  if (fieldRule === ANY) return []
+  if (typeof fieldRule === 'function') return fieldRule(value, scope)
+  if (Array.isArray(value)) return value.flatMap((item) => check(fieldRule, item, scope))
   return Object.entries(value ?? {}).flatMap(([name, field]): readonly Violation[] => {
     if (field === undefined || field === null) return []
-    if (Object.hasOwn(verdict, name)) return check(verdict[name]!, field, scope)
+    if (Object.hasOwn(fieldRule, name)) return check(fieldRule[name]!, field, scope)
     return isBlank(field, name) ? [] : [{ rule: 'unknown-field', does: `has the field ${name}`, detail: field }]
   })
 }
