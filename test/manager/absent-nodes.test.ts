@@ -2,7 +2,7 @@
 
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
-import { AbsentNodes } from '../../src/manager/ca/absent-nodes.ts'
+import { AbsentNodes } from '../../src/manager/ca/authorize.ts'
 
 t.test('a node counts as removed only after a read that began after its call', async (t) => {
   const reads: { resolve: (index: number) => void; reject: (error: Error) => void }[] = []

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
-import { needsEndOfPredecessor } from '../../src/manager/scheduler/blocked-successor.ts'
+import { needsEndOfPredecessor } from '../../src/manager/scheduler/successor-placement.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { AllocatorBench } from './support/allocator-bench.ts'
 import { SchedulingBench } from './support/scheduling-bench.ts'

@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import type { TaskSpec } from '../../src/api/spec.ts'
-import { hasUntriedNode } from '../../src/manager/scheduler/untried-node.ts'
+import { hasUntriedNode } from '../../src/manager/scheduler/successor-placement.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 

@@ -77,7 +77,7 @@ export function taskClaims(task: Task): readonly Claim[] {
 
 /**
  * The claims on the task's host-mode ports. A task with `sharesRoom` does not hold them, because its predecessor may still have the same
- * ports. The store checks the ports of such a task when it is assigned (manager/store/shared-room.ts).
+ * ports. The store checks the ports of such a task when it is assigned (manager/store/reservations.ts).
  */
 export function hostPortClaims(task: Task): readonly Claim[] {
   return hostPorts(task).map(

@@ -6,7 +6,7 @@ import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.t
 import type { Node } from '../../api/objects.ts'
 import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
-import { overlappingNetworks } from '../store/overlapping-networks.ts'
+import { overlappingNetworks } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface ReportedRoute {

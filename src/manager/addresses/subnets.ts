@@ -16,7 +16,7 @@ import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
 import { addressCount, type Cidr, formatAddress, formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
-import { overlappingNetworks } from '../store/overlapping-networks.ts'
+import { overlappingNetworks } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { ordinaryReserved } from './address-pool.ts'
 

@@ -7,7 +7,7 @@ import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { StoreObject, Task } from '../../api/objects.ts'
 import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
-import { digestOf, statusDigest, withMember } from '../../api/resumption.ts'
+import { type Digests, digestOf, type Holdings, OBJECTS, statusDigest, withMember } from '../../api/resumption.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
 import type { StoreView } from '../store/types.ts'
@@ -229,5 +229,33 @@ export class AssignmentSet {
     dependency.digest = digest
     set.push(loaded.assigned)
     return dependency
+  }
+}
+
+/** Tracks the digests that were sent to a worker in its session (api/resumption.ts). */
+export class SentDigests {
+  #sent: ReadonlyMap<string, number> = new Map()
+
+  /**
+   * Call this before sending a worker all its assignments. Returns the sections that the worker already has, which can be left out. If any
+   * task status differs, the worker gets its objects again, so that it can compare each status with its own.
+   * @param holdings what the worker says it has; if undefined, it gets everything
+   * @param statuses the `statusDigest` of the node's tasks in the store
+   */
+  begin(current: ReadonlyMap<string, number>, holdings: Holdings | undefined, statuses: number): ReadonlySet<string> {
+    const isCurrent = ([section, digest]: Digests[number]): boolean =>
+      current.get(section) === digest && (section !== OBJECTS || holdings?.statuses === statuses)
+    this.#sent = new Map(holdings?.digests.filter(isCurrent))
+    return new Set(this.#sent.keys())
+  }
+
+  /** Returns the digests that the worker lacks, and records them as sent. */
+  take(current: ReadonlyMap<string, number>): Digests {
+    const changed: [string, number][] = []
+    for (const [section, digest] of current)
+      if ((this.#sent.get(section) ?? 0) !== digest) changed.push([section, digest])
+    for (const [section, digest] of this.#sent) if (digest !== 0 && !current.has(section)) changed.push([section, 0])
+    this.#sent = current
+    return changed
   }
 }

@@ -1,9 +1,11 @@
 // Builds an `assignments` message from items that are already encoded: data plane records go to many nodes, but are
 // encoded once. The result is the same as `encode` of the whole message.
 
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../api/data-plane.ts'
 import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
-import type { UpdateSummary } from '../../api/resumption.ts'
-import { encodeTransient } from '../../lib/encoding/codec.ts'
+import { expanded, type RecordRow, shortened } from '../../api/record-rows.ts'
+import { digestOf, type UpdateSummary } from '../../api/resumption.ts'
+import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
 
 /** An encoded value as a string with one character per byte. A small buffer would need twice the memory and be slower to allocate. */
 export type Item = string
@@ -52,4 +54,34 @@ function arrayHeader(length: number): Item {
   const low = [(length >> 8) & 0xff, length & 0xff]
   if (length < 0x10000) return String.fromCharCode(ARRAY_16, ...low)
   return String.fromCharCode(ARRAY_32, length >>> 24, (length >> 16) & 0xff, ...low)
+}
+
+/** A data plane record as the leader keeps it: encoded once for all nodes that get it. */
+export interface RecordEntry {
+  readonly key: DataPlaneKey
+  /** The record, encoded in the compact form of api/record-rows.ts. */
+  readonly item: Item
+  readonly digest: number
+  /** the node of a peer or of an end point; otherwise empty */
+  readonly nodeId: string
+}
+
+export function recordEntry(record: DataPlaneRecord, nodeId: string): RecordEntry {
+  const bytes = encodeTransient(shortened(record))
+  return { key: dataPlaneKey(record), item: itemOf(bytes), digest: digestOf(bytes), nodeId }
+}
+
+const longForms = new WeakMap<RecordEntry, Item>()
+
+/** The record encoded with its field names, for an older worker that cannot read the compact form. */
+export function inLongForm(entry: RecordEntry): Item {
+  const long =
+    longForms.get(entry) ??
+    itemOf(encodeTransient(expanded(decode(bytesOf(entry.item)) as DataPlaneRecord | RecordRow)))
+  longForms.set(entry, long)
+  return long
+}
+
+export function isSameEntry(a: RecordEntry | undefined, b: RecordEntry | undefined): boolean {
+  return a?.item === b?.item
 }

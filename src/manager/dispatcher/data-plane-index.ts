@@ -8,9 +8,9 @@ import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
 import { deriveRecord, networksOfService } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
-import { isSameEntry, type RecordEntry, recordEntry } from './record-entry.ts'
 
 /**
  * The names of the scopes that have only peer records: of all nodes, of the hubs (peer-directory.ts), and of one node (`ownScope`). Every

@@ -5,6 +5,7 @@ import type { DataPlaneKey } from '../../api/data-plane.ts'
 import { PEERS, withMember } from '../../api/resumption.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
+import type { RecordEntry } from './assignments-frame.ts'
 import {
   ALL_PEERS,
   type ChangedRecord,
@@ -14,7 +15,6 @@ import {
   ownScope,
   type RecordFollower,
 } from './data-plane-index.ts'
-import type { RecordEntry } from './record-entry.ts'
 
 export interface RecordDifference {
   readonly set: readonly RecordEntry[]

@@ -4,8 +4,8 @@
 import { needsAllPeers, type Peer } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import type { StoreView } from '../store/types.ts'
+import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
 import { peerOf } from './data-plane-records.ts'
-import { isSameEntry, type RecordEntry, recordEntry } from './record-entry.ts'
 
 /** A cluster with up to this many nodes counts as small. */
 export const SMALL_UP_TO = 100

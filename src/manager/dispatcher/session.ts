@@ -17,14 +17,12 @@ import { errorCode } from '../../lib/errors.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { type AssignmentDifference, AssignmentSet } from './assignment-set.ts'
-import { encodeAssignments, type Item, itemOf } from './assignments-frame.ts'
+import { type AssignmentDifference, AssignmentSet, SentDigests } from './assignment-set.ts'
+import { encodeAssignments, type Item, inLongForm, itemOf } from './assignments-frame.ts'
 import type { ChangedRecord, DataPlaneIndex } from './data-plane-index.ts'
 import type { DriverSecrets } from './driver-secrets.ts'
 import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
-import { inLongForm } from './record-entry.ts'
 import type { RecordPacer } from './record-pacer.ts'
-import { SentDigests } from './sent-digests.ts'
 
 /**
  * Each item has a weight, and a message holds this much: 100 objects, or 2,000 data plane records. That limits its size and encoding time.

@@ -1,8 +1,9 @@
-// A restored or forced cluster continues from a state that may be older than the nodes' disks. So all unfinished operations on volumes are
-// cancelled, and tasks wait until the nodes have reported their data (volumes/history.ts).
+// A restored or forced cluster continues from a state that may be older than the nodes' disks. So it cancels unfinished volume moves, job
+// runs and releases, and its tasks wait until the nodes have reported their data (volumes/history.ts).
 
 import { compareTaskStates } from '../../api/spec.ts'
-import { schedulesAfterRestore } from '../cron/after-restore.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
@@ -36,4 +37,43 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
     ),
   ]
   return packChanges(changes.map((change) => [change]))
+}
+
+/**
+ * Ends unfinished releases, because the store may not know which of their migrations have run. A failed release with steps left is ended
+ * too, because it would otherwise continue when its failed service recovers.
+ */
+export function endedReleases(store: StoreView, wallMs: number, why: string): readonly Transaction[] {
+  const open = store.list('release').filter(({ stack, id, state, steps }) => {
+    const hasStepsLeft = steps.some((step) => step.state === 'waiting')
+    return state === 'running' || (state === 'failed' && hasStepsLeft && store.releasesOf(stack).at(-1)?.id === id)
+  })
+  const ids = new Set(open.map(({ id }) => id))
+  // Remove the `pre_start` jobs of these releases, except those that may be running, which are left to finish.
+  const hooks = store
+    .list('service')
+    .filter(
+      ({ id, preStartOf }) => preStartOf && ids.has(preStartOf.releaseId) && !store.tasksOfService(id).some(mayRun),
+    )
+  const end = {
+    state: 'overtaken',
+    reason: `${why}: deploy again, or roll back`,
+    endedAt: formatTime(wallMs),
+  } as const
+  return packChanges([
+    ...open.map(
+      (one): Transaction => [{ kind: 'update', object: { ...one, ...end }, expectedVersion: one.meta.version }],
+    ),
+    ...hooks.map(({ id }): Transaction => [{ kind: 'remove', objectKind: 'service', id }]),
+  ])
+}
+
+/** Makes scheduled jobs idle, so that they start no task for a run that the store does not know has already happened. */
+function schedulesAfterRestore(view: StoreView): readonly Change[] {
+  return view.list('service').flatMap((service): readonly Change[] => {
+    const { schedule, jobStatus, meta } = service
+    if (!schedule || !jobStatus) return []
+    const idle = withoutWaiting({ ...service, jobStatus: { ...jobStatus, isIdle: true } }, 'the cluster was restored')
+    return [{ kind: 'update', object: withState(idle, { mayBeOutdated: true }), expectedVersion: meta.version }]
+  })
 }

@@ -17,9 +17,8 @@ import type { Change, Transaction } from '../store/types.ts'
 import { isMigration, withoutRun } from '../tasks/migrations.ts'
 import { isStarting, mayRun } from '../tasks/slots.ts'
 import { trustOf } from '../trust/trusted-roots.ts'
-import { endedReleases } from './ended-releases.ts'
 import { forcedChanges } from './forced-cluster.ts'
-import { newHistory } from './new-history.ts'
+import { endedReleases, newHistory } from './new-history.ts'
 
 /**
  * Added to the backup's Raft index to get the new cluster's index. The lost managers may have written more entries after the backup, and

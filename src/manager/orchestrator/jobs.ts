@@ -2,8 +2,11 @@
 // completed, each in its own slot; slots are numbered from 0, as Docker's clients expect. A global job completes once on every node,
 // including nodes that join later. A new iteration of a job runs all tasks again.
 
+import type { StepJob } from '../../api/hooks/step-job.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { endOfWatch } from '../loop/waits.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { currentRun, keptIterations } from '../tasks/job-runs.ts'
 import { jobSize } from '../tasks/service-settings.ts'
@@ -117,4 +120,21 @@ export function isVacated(slot: Slot): boolean {
 
 function isCandidate(node: Node): boolean {
   return node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
+}
+
+/**
+ * The job of a `pre_start` step gets one task and never another, because a migration must not run twice. Only the job's time limit stops
+ * the task: a drain waits for the task, and a disconnected node may finish it.
+ */
+export function reconcileStepJob(plan: ServicePlan, job: StepJob, [task]: readonly Task[]): void {
+  if (!job.hasTask) {
+    const request = { slot: 0, nodeId: '', desiredState: 'complete', origin: { kind: 'job' } } as const
+    plan.updateService({ preStartOf: { ...job, hasTask: true } }, plan.create(request))
+    return
+  }
+  if (!task || !isLive(task) || hasEnded(task)) return
+  const limitMs = endOfWatch(parseTime(task.meta.createdAt), job.timeoutMs, plan)
+  const late = { obstacle: task.nodeId === '' ? task.status.error : '' }
+  if (limitMs > plan.nowMs) plan.lookAgainAt(limitMs)
+  else plan.updateService({ preStartOf: { ...job, late } }, ...plan.stop(task, 'shutdown'))
 }

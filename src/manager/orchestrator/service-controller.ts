@@ -16,11 +16,10 @@ import { asJob } from '../tasks/job-runs.ts'
 import { isGlobal, isJob, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive } from '../tasks/slots.ts'
 import { reconcileGlobal } from './global.ts'
-import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './jobs.ts'
+import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
-import { reconcileStepJob } from './step-job.ts'
 
 const MAX_REMOVALS_PER_LOOK = 1_000
 

@@ -11,15 +11,14 @@ import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../placement/rejections.ts'
-import { needsEndOfPredecessor } from '../scheduler/blocked-successor.ts'
-import { hasUntriedNode } from '../scheduler/untried-node.ts'
+import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
-import { startsFirst } from '../tasks/starts-first.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
+import { startsFirst } from '../tasks/update-run.ts'
 import { AwaitedPorts } from './awaited-ports.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import type { ServiceTies, VolumeTies } from './service-ties.ts'
@@ -111,7 +110,7 @@ export class ServicePlan {
 
   /**
    * Whether the task is a running migration, which keeps its node, never counts as outdated, and is not told to shut down. False for the
-   * task of a `pre_start` step, whose rules are in step-job.ts.
+   * task of a `pre_start` step, whose rules are in jobs.ts.
    */
   isRunningMigration(task: Task): boolean {
     return !task.standsFor && isRunningMigration(this.#view, task)

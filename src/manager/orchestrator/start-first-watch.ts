@@ -14,7 +14,7 @@ import type { StoreEvent, StoreView } from '../store/types.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isLive, isRunning, slotsOf } from '../tasks/slots.ts'
-import { startsFirst } from '../tasks/starts-first.ts'
+import { startsFirst } from '../tasks/update-run.ts'
 
 export class StartFirstWatch implements Controller {
   readonly name = 'start-first watch'

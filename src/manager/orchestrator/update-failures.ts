@@ -2,7 +2,8 @@
 // period counts at once. Later failures count only once there are two, because a single one may have nothing to do with the new version.
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
-import { hasExited, isBeforeTurn } from '../../api/convergence/slot-task.ts'
+import { slotCondition } from '../../api/convergence/slot-condition.ts'
+import { hasExited, isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
@@ -17,9 +18,9 @@ import {
   restartSettings,
   type UpdateSettings,
 } from '../tasks/service-settings.ts'
-import { dueMs, isLive, slotKey } from '../tasks/slots.ts'
+import { dueMs, isDown, isLive, isRunning, isStarting, type StandingSlot, slotKey } from '../tasks/slots.ts'
 import { isUnderWay, progressOf } from '../tasks/update-run.ts'
-import { isPrepared } from './handover.ts'
+import { hasNoNode, isPrepared } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 
 /** Whether the task has ended without being told to. Exit code 0 is a failure too, because a service's tasks should run until stopped. */
@@ -146,4 +147,29 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
     updateStatus: { ...service.updateStatus, State, Message: `${what} paused ${cause}` },
     updateProgress,
   })
+}
+
+/**
+ * A new task that is down, and so keeps the update from stopping further tasks that serve; undefined if the update may continue. An update
+ * never holds with the failure action `continue`, with unlimited parallelism, or while the slots that are down are within the failure ratio.
+ */
+export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): Task | undefined {
+  const { failureAction, parallelism, maxFailureRatio } = currentUpdateSettings(plan.service)
+  if (failureAction === 'continue' || !Number.isFinite(parallelism)) return undefined
+  const down = slots.flatMap((slot) => downTask(plan, slot) ?? [])
+  const total = progressOf(plan.service)?.totalSlots ?? slots.length
+  return total > 0 && down.length / total > maxFailureRatio ? down[0] : undefined
+}
+
+/**
+ * The slot's new task, if it is down. A task that is starting for the first time does not count, because the updater already counts it
+ * against the parallelism.
+ */
+function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | undefined {
+  if (standing.length === 0 || standing.some(serves)) return undefined
+  const { task, ended } = slotCondition(tasks, { nowMs: plan.nowMs, isNodeDown: (id) => isDown(plan.node(id)) })
+  // A task without a node may need resources that the update has yet to free.
+  if (!isLive(task) || plan.isDirty(task) || hasNoNode(task)) return undefined
+  if (isStarting(task) && task.origin?.kind !== 'restart') return undefined
+  return !isRunning(task) && ended?.status.state === 'complete' && exitsOnPurpose(plan) ? undefined : task
 }

@@ -25,8 +25,7 @@ import { isPaused, progressOf } from '../tasks/update-run.ts'
 import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './handover.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { hasFailed, isOverdue } from './update-failures.ts'
-import { holdingTask } from './update-hold.ts'
+import { hasFailed, holdingTask, isOverdue } from './update-failures.ts'
 
 export interface Obstacle {
   readonly kind: NonNullable<UpdateProgress['waitsFor']>

@@ -2,9 +2,12 @@
 // same values, these criteria decide in order: the service's current spec does not keep failing on the node, fewer broken tunnels, fewer
 // tasks of the service, fewer tasks in all, lower node id. Pure, so the same state gives the same placement.
 
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { labelOf } from '../tasks/constraint.ts'
+import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 import { MAX_FAILURES, type NodeInfo } from './node-info.ts'
 
 /** One function for each placement preference, in the order of the preferences; it returns a node's value. */
@@ -178,4 +181,20 @@ export function placeTasks(request: PlacementRequest): number {
 export function spreadLabels(task: Task): readonly string[] {
   const descriptors = (task.spec.Placement?.Preferences ?? []).map((one) => one.Spread?.SpreadDescriptor ?? '')
   return descriptors.filter((descriptor) => /^(node|engine)\.labels\../i.test(descriptor))
+}
+
+/**
+ * By node id: the number of tasks that already have a successor in their slot, but were not told to stop yet. They must not count
+ * when tasks are spread, or each successor would avoid its predecessor's node, and go to the nodes and zones of the other replicas.
+ * @param tasks the tasks of one service
+ */
+export function replacedTasks(tasks: readonly Task[]): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>()
+  const live = tasks.filter((task) => task.slot > 0 && isLive(task) && !hasEnded(task))
+  for (const [, slot] of groupBy(live, (task) => task.slot)) {
+    const successor = newest(slot)
+    for (const task of slot)
+      if (task !== successor && occupiesNode(task)) counts.set(task.nodeId, (counts.get(task.nodeId) ?? 0) + 1)
+  }
+  return counts
 }

@@ -7,7 +7,7 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
-import { startsFirst } from '../tasks/starts-first.ts'
+import { startsFirst } from '../tasks/update-run.ts'
 import { type GenericResources, largestOf } from './generic-resources.ts'
 
 export interface SlotRoom {

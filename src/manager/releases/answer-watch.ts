@@ -12,8 +12,7 @@ import { proxyService } from '../http/proxy-service.ts'
 import type { Subscribe } from '../loop/keyed-loop.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints, isServing } from '../tasks/serving.ts'
-import { type AnswerTally, answerTallies, tallyKey } from './answer-tallies.ts'
-import { allowedIncrease } from './error-gate.ts'
+import { type AnswerTally, allowedIncrease, answerTallies, tallyKey } from './error-gate.ts'
 
 export interface AnswerWatchOptions {
   readonly view: StoreView

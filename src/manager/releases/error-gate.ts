@@ -6,8 +6,28 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { StoreView } from '../store/types.ts'
-import type { AnswerTally } from './answer-tallies.ts'
 import { revisionsIn } from './history.ts'
+
+/** The HTTP responses of a service's old and new tasks in a release. They are not stored: the next leader reads the access logs again. */
+export interface AnswerTally {
+  readonly old: Answers
+  readonly new: Answers
+  /** false while proxies are still catching up with their access logs */
+  readonly isCurrent: boolean
+}
+
+const OF_STORE = new WeakMap<StoreView, Map<string, AnswerTally>>()
+
+/** The tallies by `tallyKey`. `AnswerWatch` writes them, and the release controller reads them. */
+export function answerTallies(store: StoreView): Map<string, AnswerTally> {
+  const tallies = OF_STORE.get(store) ?? new Map<string, AnswerTally>()
+  OF_STORE.set(store, tallies)
+  return tallies
+}
+
+export function tallyKey(releaseId: string, service: string): string {
+  return `${releaseId} ${service}`
+}
 
 export type ErrorVerdict =
   | { readonly kind: 'passed' }

@@ -1,8 +1,8 @@
-// Finds an object by user input: a full id, a full name, or the beginning of an id that matches only one object.
+// Finds an object by user input (a full id, a full name, or the beginning of an id that matches only one object), and networks by subnet.
 
-import type { ObjectsByKind } from '../../api/objects.ts'
-import { taskName } from '../../api/objects.ts'
+import { type Network, type ObjectsByKind, taskName } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
+import type { Cidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from './types.ts'
 
 export type Findable = Exclude<keyof ObjectsByKind, 'cluster'>
@@ -75,4 +75,10 @@ export function nameOf(object: ObjectsByKind[Findable]): string {
     case 'revision':
       return object.spec.Name ?? ''
   }
+}
+
+/** The networks that overlap with one of the subnets, sorted by id. */
+export function overlappingNetworks(view: StoreView, subnets: readonly Cidr[]): readonly Network[] {
+  const ids = new Set(subnets.flatMap((cidr) => view.subnets().overlapping(cidr)))
+  return [...ids].sort().flatMap((id) => view.get('network', id) ?? [])
 }

@@ -1,15 +1,16 @@
 // The cluster's state: all objects with their indexes. This class only keeps objects and indexes consistent; `Store` decides which changes
 // are allowed.
 
+import { hash as digest } from 'node:crypto'
 import type { Claim } from '../../api/kinds/claims.ts'
 import { KINDS, kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task } from '../../api/objects.ts'
+import { encodeTransient } from '../../lib/encoding/codec.ts'
 import { CidrTree } from '../../lib/ip/cidr-tree.ts'
 import { objectBytes } from './object-size.ts'
 import { Reservations } from './reservations.ts'
 import { GroupedObjects, LogTable, ObjectTable, type Table } from './sorted-objects.ts'
-import { StateHash } from './state-hash.ts'
 
 type Tables = { readonly [K in ObjectKind]: Table<ObjectsByKind[K]> }
 type Groups = { readonly [K in ObjectKind]: GroupedObjects<ObjectsByKind[K]> }
@@ -115,4 +116,60 @@ function hasSameEncoding(a: unknown, b: unknown): boolean {
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}
+
+function objectHash(object: StoreObject): bigint {
+  // A digest as a string is faster than a Buffer, which needs its own allocation outside the heap.
+  return Buffer.from(digest('sha1', encodeTransient(object), 'binary'), 'binary').readBigUInt64LE(0)
+}
+
+/**
+ * A hash of the whole state: the sum (mod 2^64) of the objects' hashes, so that after a change only the changed objects have to be hashed.
+ * Managers compare their hashes at the same Raft index, to detect a manager whose state differs.
+ */
+class StateHash {
+  readonly #hashes = new Map<StoreObject, bigint>()
+  /** The objects that have been unchanged longest come first, because they are the least likely to change again. */
+  readonly #unhashed = new Set<StoreObject>()
+  #sum = 0n
+
+  /** number of objects whose hash has not been computed yet */
+  get pending(): number {
+    return this.#unhashed.size
+  }
+
+  /** The object's hash is computed later, and not at all if it is deleted before. */
+  insert(object: StoreObject): void {
+    this.#unhashed.add(object)
+  }
+
+  delete(object: StoreObject): void {
+    if (this.#unhashed.delete(object)) return
+    this.#sum -= this.#hashes.get(object) ?? 0n
+    this.#hashes.delete(object)
+  }
+
+  /** Adds a number to the hash, for objects that are represented only by their version. To remove it, add the negated number. */
+  add(number: number): void {
+    this.#sum += BigInt(number)
+  }
+
+  /** Computes up to `limit` hashes, so that `value` has little left to do. */
+  work(limit: number): void {
+    let left = limit
+    for (const object of this.#unhashed) {
+      if (left-- <= 0) return
+      const hash = objectHash(object)
+      this.#unhashed.delete(object)
+      this.#hashes.set(object, hash)
+      this.#sum += hash
+    }
+  }
+
+  /** 16 hexadecimal digits */
+  value(): string {
+    this.work(Number.POSITIVE_INFINITY)
+    this.#sum = BigInt.asUintN(64, this.#sum)
+    return this.#sum.toString(16).padStart(16, '0')
+  }
 }

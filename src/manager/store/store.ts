@@ -18,9 +18,8 @@ import { compareTaskStates } from '../../api/spec.ts'
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import type { ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import { overlappingNetworks } from './overlapping-networks.ts'
-import { reservationOf } from './reservations.ts'
-import { portInUse, reservedBeside } from './shared-room.ts'
+import { overlappingNetworks } from './lookup.ts'
+import { portInUse, reservationOf, reservedBeside } from './reservations.ts'
 import { StoreState } from './store-state.ts'
 import {
   auditRecordOf,

@@ -1,8 +1,13 @@
-// Tells which update or rollback the updater is executing. Each belongs to one version of the service's spec.
+// Tells which update or rollback of a service is in progress, and in which order it replaces tasks. Each update or rollback belongs to one
+// version of the service's spec.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import type { Service, UpdateProgress } from '../../api/objects.ts'
 import type { UpdateState } from '../../api/spec.ts'
-import { isJob } from './service-settings.ts'
+import type { StoreView } from '../store/types.ts'
+import { mountSettings, slotOf } from './mount-settings.ts'
+import { currentUpdateSettings, isJob } from './service-settings.ts'
+import { mayRun } from './slots.ts'
 
 export function isUnderWay(state: UpdateState | undefined): boolean {
   return state === 'updating' || state === 'rollback_started'
@@ -31,4 +36,17 @@ export function runOf(
   if (state !== undefined && !isUnderWay(state)) return { kind: 'none' }
   const progress = progressOf(service)
   return state === undefined || !progress ? { kind: 'beginning' } : { kind: 'running', id: progress.id }
+}
+
+/** Whether a new task starts before the old one stops. A volume that allows only one writer overrules the service's order `start-first`. */
+export function startsFirst(view: StoreView, service: Service): boolean {
+  if (currentUpdateSettings(service).order !== 'start-first') return false
+  const written = dataMounts(slotOf(service, 1)).filter(({ writes }) => writes)
+  if (written.length === 0) return true
+  const hasOneWriter = written.some((mount) =>
+    [undefined, ...view.volumesNamed(mount.name)].some(
+      (volume) => mountSettings(view, service.id, mount, volume).hasOneWriter,
+    ),
+  )
+  return !hasOneWriter && !view.tasksOfService(service.id).some((task) => task.soleWriterOf && mayRun(task))
 }
