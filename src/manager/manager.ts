@@ -149,10 +149,6 @@ export class Manager {
   readonly userProposer: Proposer
   readonly #disk: DiskGuard
   readonly #options: ManagerOptions
-  readonly #raftId: string
-  readonly #address: string
-  readonly #clock: Clock
-  readonly #log: Log
   readonly #leadership: Leadership
   readonly #standbys: Standbys
   readonly #absent = new AbsentNodes(async () => this.raft.readIndex())
@@ -164,10 +160,6 @@ export class Manager {
     const options = { ...given, clock: AwakeClock.of(given.clock) }
     this.#options = options
     this.nodeId = options.nodeId
-    this.#raftId = options.raftId
-    this.#address = options.address
-    this.#clock = options.clock
-    this.#log = options.log
     this.#failures = new FailureCounts(options.clock.wallMs())
     const machine = new StoreMachine({ store: this.store, log: options.log, clock: options.clock })
     this.raft = new RaftNode({
@@ -311,9 +303,9 @@ export class Manager {
 
   /** Address of the leader, if this manager knows it. */
   leader(): ManagerAddress | undefined {
-    if (this.isLeader) return { nodeId: this.nodeId, address: this.#address }
+    if (this.isLeader) return { nodeId: this.nodeId, address: this.#options.address }
     const { leader, leaderAddress } = this.status() ?? {}
-    if (!leader || !leaderAddress || leader === this.#raftId) return undefined
+    if (!leader || !leaderAddress || leader === this.#options.raftId) return undefined
     return { nodeId: nodeOfRaftId(leader), address: leaderAddress }
   }
 
@@ -393,9 +385,7 @@ export class Manager {
    * @throws {CodedError} as RaftNode.beginAnew
    */
   async beginAnew(featureLevel: number, given: SwarmSpec, from?: number): Promise<void> {
-    const raftId = this.#raftId
-    const address = this.#address
-    const { clock, random } = this.#options
+    const { raftId, address, clock, random } = this.#options
     const change = (index: number) => {
       const changes = forcedChanges(this.store, this.nodeId, { raftId, address, featureLevel }, given, random)
       const apply = (transactions: readonly Transaction[]): void => {
@@ -404,7 +394,7 @@ export class Manager {
       }
       apply([changes])
       apply(newHistory(this.store, raftId))
-      apply(endedReleases(this.store, this.#options.clock.wallMs(), 'the cluster was forced to go on with one manager'))
+      apply(endedReleases(this.store, clock.wallMs(), 'the cluster was forced to go on with one manager'))
     }
     await this.raft.beginAnew({ id: raftId, address }, change, from)
   }
@@ -417,7 +407,7 @@ export class Manager {
     const reader = this.raft.readSnapshot(index)
     try {
       const store = new Store()
-      await new StoreMachine({ store, log: this.#log, clock: this.#clock }).restore(reader.chunks())
+      await new StoreMachine({ store, log: this.#options.log, clock: this.#options.clock }).restore(reader.chunks())
       return store
     } finally {
       reader.release()
@@ -496,7 +486,7 @@ export class Manager {
         ? { ...node, manager: { raftId, address, featureLevel } }
         : undefined,
     )
-    this.#log.info({ nodeId: member.nodeId, address, featureLevel }, 'a manager has reconnected')
+    this.#options.log.info({ nodeId: member.nodeId, address, featureLevel }, 'a manager has reconnected')
   }
 
   #recordMember({ nodeId, featureLevel }: MemberRequest, change: (node: Node) => Node | undefined): Promise<void> {
@@ -571,13 +561,17 @@ export class Manager {
   }
 
   async #caughtUp(raftId: string): Promise<void> {
-    const hasCaughtUp = await poll(this.#clock, { everyMs: CATCH_UP_POLL_MS, withinMs: CATCH_UP_TIMEOUT_MS }, () => {
-      const { role, peers, lastIndex } = this.raft.status()
-      if (role !== 'leader')
-        throw new CodedError('NOT_LEADER', 'this manager is no longer the leader', { retryable: true })
-      const peer = peers.find((entry) => entry.id === raftId)
-      return peer && peer.match > 0 && peer.match + CATCH_UP_ENTRIES >= lastIndex
-    })
+    const hasCaughtUp = await poll(
+      this.#options.clock,
+      { everyMs: CATCH_UP_POLL_MS, withinMs: CATCH_UP_TIMEOUT_MS },
+      () => {
+        const { role, peers, lastIndex } = this.raft.status()
+        if (role !== 'leader')
+          throw new CodedError('NOT_LEADER', 'this manager is no longer the leader', { retryable: true })
+        const peer = peers.find((entry) => entry.id === raftId)
+        return peer && peer.match > 0 && peer.match + CATCH_UP_ENTRIES >= lastIndex
+      },
+    )
     if (hasCaughtUp) return
     throw new CodedError(
       'MEMBER_UNREACHABLE',

@@ -45,7 +45,7 @@ class Segment {
   readonly #size: number
   readonly #reserved: ReadonlySet<number>
   readonly #used = new Map<number, string>()
-  #usable = 0
+  readonly usable: number
   #cursor = 0
   #newest = ''
 
@@ -53,15 +53,11 @@ class Segment {
     this.#first = first
     this.#size = Number(size < MAX_ADDRESSES ? size : MAX_ADDRESSES)
     this.#reserved = new Set([...reserved].map((value) => this.#at(value)).filter((at) => at >= 0))
-    this.#usable = this.#size - this.#reserved.size
+    this.usable = this.#size - this.#reserved.size
   }
 
   get used(): number {
     return this.#used.size
-  }
-
-  get usable(): number {
-    return this.#usable
   }
 
   /** The address's offset in the segment; -1 if the address is outside the segment. */
@@ -71,7 +67,7 @@ class Segment {
   }
 
   take(holder: string): bigint | undefined {
-    if (this.#used.size >= this.#usable) return undefined
+    if (this.#used.size >= this.usable) return undefined
     for (;;) {
       const at = this.#cursor
       this.#cursor = (at + 1) % this.#size

@@ -3,6 +3,7 @@
 
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
+import { CodedError } from '../../lib/errors.ts'
 import { addressCount, parseCidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -32,4 +33,9 @@ export function nextNodeNumber(
   const highest = used.lastIndexOf(1)
   const number = highest < MAX_INGRESS_NODE_NUMBER ? highest + 1 : used.indexOf(0)
   return number > 0 ? number : undefined
+}
+
+export function clusterFull(view: Pick<StoreView, 'cluster'>): CodedError {
+  const most = maxNodeNumber(view.cluster()?.spec)
+  return new CodedError('CLUSTER_FULL', `the cluster has ${most} nodes, which is the most it can have`)
 }

@@ -1,13 +1,9 @@
 // Refuses published ports that another service has, or that need an ingress network which does not exist.
 
-import type { Service } from '../../api/objects.ts'
-import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import type { StoreView } from '../store/types.ts'
-
-function portKey(port: PortConfig): string {
-  return `${port.Protocol ?? 'tcp'}/${port.PublishedPort}`
-}
+import { portInUseText, portKeyOf } from './ports.ts'
 
 /** @throws {CodedError} FAILED_PRECONDITION if the spec publishes ports and there is no ingress network */
 export function checkIngress(view: StoreView, spec: ServiceSpec): void {
@@ -23,24 +19,19 @@ export function checkIngress(view: StoreView, spec: ServiceSpec): void {
 export function checkPorts(view: StoreView, spec: ServiceSpec, serviceId?: string): void {
   const wanted = (spec.EndpointSpec?.Ports ?? []).filter((port) => port.PublishedPort)
   if (wanted.length === 0) return
-  const ingress = new Set(wanted.filter((port) => port.PublishMode !== 'host').map(portKey))
+  const ingress = new Set(wanted.filter((port) => port.PublishMode !== 'host').map(portKeyOf))
   for (const port of wanted) {
     const holder = view.servicePublishing(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)
-    if (holder !== undefined && holder.id !== serviceId) throw portInUse(port, holder, 'an ingress port')
+    if (holder !== undefined && holder.id !== serviceId)
+      throw invalidArgument(portInUseText(port, holder, 'an ingress port'))
   }
   const rivals = wanted.flatMap((port) => view.servicesWithPort(port.Protocol ?? 'tcp', port.PublishedPort ?? 0))
   for (const service of new Set(rivals)) {
     if (service.id === serviceId) continue
     for (const port of service.spec.EndpointSpec?.Ports ?? []) {
-      if (port.PublishMode === 'host' && port.PublishedPort && ingress.has(portKey(port))) {
-        throw portInUse(port, service, 'a host-published port')
+      if (port.PublishMode === 'host' && port.PublishedPort && ingress.has(portKeyOf(port))) {
+        throw invalidArgument(portInUseText(port, service, 'a host-published port'))
       }
     }
   }
-}
-
-function portInUse(port: PortConfig, service: Service, as: string): Error {
-  return invalidArgument(
-    `port '${port.PublishedPort}' is already in use by service '${service.spec.Name}' (${service.id}) as ${as}`,
-  )
 }

@@ -2,7 +2,7 @@
 // functions only decide; if another service gets a port first, the store refuses the change.
 
 import type { Service } from '../../api/objects.ts'
-import type { EndpointSpec, PortConfig } from '../../api/spec.ts'
+import type { PortConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** First port for services that do not ask for a specific one. */
@@ -23,10 +23,6 @@ function protocolOf(port: PortConfig): NonNullable<PortConfig['Protocol']> {
 
 export function portKeyOf(port: PortConfig): string {
   return `${protocolOf(port)}/${port.PublishedPort ?? 0}`
-}
-
-export function needsPorts(spec: EndpointSpec | undefined): boolean {
-  return (spec?.Ports ?? []).length > 0
 }
 
 /**
@@ -86,7 +82,7 @@ function nextFree(port: PortConfig, isFree: (port: PortConfig) => boolean): numb
 function conflict(view: StoreView, port: PortConfig): PortAllocation {
   const holder = view.servicePublishing(protocolOf(port), port.PublishedPort ?? 0)
   const message = holder
-    ? portInUse(port, holder, 'an ingress port')
+    ? portInUseText(port, holder, 'an ingress port')
     : `port '${port.PublishedPort}' is already in use by another service as an ingress port`
   return { kind: 'refused', code: 'PORT_CONFLICT', message }
 }
@@ -96,6 +92,6 @@ function exhausted(protocol: string): PortAllocation {
   return { kind: 'refused', code: 'PORTS_EXHAUSTED', message }
 }
 
-function portInUse(port: PortConfig, holder: Service, as: string): string {
+export function portInUseText(port: PortConfig, holder: Service, as: string): string {
   return `port '${port.PublishedPort}' is already in use by service '${holder.spec.Name ?? ''}' (${holder.id}) as ${as}`
 }

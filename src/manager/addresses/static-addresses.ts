@@ -2,8 +2,7 @@
 // a network, and explains why an address cannot be used. Pure.
 
 import { holdsAddresses } from '../../api/object-facts.ts'
-import type { Network, Service } from '../../api/objects.ts'
-import { taskName } from '../../api/objects.ts'
+import { type Network, type Service, taskName } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type StaticAddress, staticAddresses } from '../../api/static-addresses.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
@@ -13,16 +12,13 @@ import { networkName } from './wanted-networks.ts'
 
 type View = Pick<StoreView, 'servicesUsingNetwork' | 'tasksUsingNetwork'>
 
-function staticAddressOn(labels: Labels | undefined, network: Network): StaticAddress | undefined {
-  const isOf = ({ network: name }: StaticAddress) => name === network.id || name === network.spec.Name
-  return staticAddresses(labels).find(isOf)
-}
-
 /**
  * The addresses that the service asks for on this network, at most one of each family; empty if any address will do.
  */
 export function requestedAddresses(labels: Labels | undefined, network: Network | undefined): readonly string[] {
-  return (network && staticAddressOn(labels, network)?.addresses) ?? []
+  if (!network) return []
+  const isOf = ({ network: name }: StaticAddress) => name === network.id || name === network.spec.Name
+  return staticAddresses(labels).find(isOf)?.addresses ?? []
 }
 
 /** Whether the service has the addresses that it asks for on this network. */
@@ -114,6 +110,6 @@ function familyOf(text: string): number | undefined {
   return parseAddress(addressOnly(text))?.family
 }
 
-function addressOnly(cidr: string): string {
+export function addressOnly(cidr: string): string {
   return cidr.split('/')[0] ?? ''
 }

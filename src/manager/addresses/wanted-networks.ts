@@ -12,7 +12,7 @@ export interface WantedNetwork {
 }
 
 /** Networks that every engine has. Specs refer to them by name, and to all other networks by id. */
-const PREDEFINED = new Set(['host', 'none', 'bridge'])
+export const PREDEFINED_NETWORKS = new Set(['host', 'none', 'bridge'])
 
 function publishesIngress(spec: EndpointSpec | undefined): boolean {
   return (spec?.Ports ?? []).some((port) => (port.PublishMode ?? 'ingress') === 'ingress')
@@ -32,7 +32,7 @@ function wanted(
 ): readonly WantedNetwork[] {
   const ingress = onIngress ? view.ingressNetwork() : undefined
   const own = networks.flatMap(({ Target = '', Aliases = [] }): readonly WantedNetwork[] =>
-    PREDEFINED.has(Target) && !view.get('network', Target) ? [] : [wantedNetwork(view, Target, Aliases)],
+    PREDEFINED_NETWORKS.has(Target) && !view.get('network', Target) ? [] : [wantedNetwork(view, Target, Aliases)],
   )
   const all: readonly WantedNetwork[] = [...(ingress ? [{ networkId: ingress.id, aliases: [] }] : []), ...own]
   return all.filter((one, at) => all.findIndex((other) => other.networkId === one.networkId) === at)

@@ -13,7 +13,7 @@ import { isToRun } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { ANYWHERE, type Region, SERVICE_BLOCK } from '../addresses/address-pool.ts'
 import { ALLOCATOR, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'
-import { allocatePorts, needsPorts, portKeyOf } from '../addresses/ports.ts'
+import { allocatePorts, portKeyOf } from '../addresses/ports.ts'
 import { reportedRoutes } from '../addresses/reported-routes.ts'
 import {
   addressesThatStay,
@@ -24,12 +24,11 @@ import {
 } from '../addresses/static-addresses.ts'
 import { allocateNetwork } from '../addresses/subnets.ts'
 import { networkName, networksOfTask, networksWithVip, wantedNetwork } from '../addresses/wanted-networks.ts'
-import type { Controller, Decision, Problem, ReconcileContext } from '../loop/controller.ts'
-import { NOTHING } from '../loop/controller.ts'
+import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { AddressBook } from './address-book.ts'
 
 const MAX_TASKS_PER_LOOK = 200
@@ -105,8 +104,8 @@ export class Allocator implements Controller {
     if (!service) return NOTHING
     const tasks = view.tasksOfService(serviceId)
     const fresh = tasks.filter(isNew)
-    const bare = unallocatedNetworks(view, service, fresh)
-    if (bare.length > 0) return this.#allocateNetworks(view, service, fresh, bare, nowMs)
+    const [bare] = unallocatedNetworks(view, service, fresh)
+    if (bare) return this.#allocateNetwork(view, service, fresh, bare, nowMs)
     if (needsAllocation(view, service)) return this.#allocate(view, service, fresh, nowMs)
     return this.#pass(view, service, [...tasks.filter(awaitsAddresses), ...fresh], nowMs)
   }
@@ -184,32 +183,24 @@ export class Allocator implements Controller {
           : `no available IPv4 or IPv6 addresses on network ${name}: ${this.#addresses.describe(view, networkId, ANYWHERE)}`
       return { transactions: [[status('rejected', why)]] }
     }
-    const object = { ...task, attachments: [{ ...network, addresses }] }
-    return { transactions: [[{ kind: 'update', object, expectedVersion: task.meta.version }, status('assigned')]] }
+    return { transactions: [[updateTo({ ...task, attachments: [{ ...network, addresses }] }), status('assigned')]] }
   }
 
-  /**
-   * Chooses subnets for networks that have none yet. Networks get their subnets when they are created, but an older
-   * version may have stored some without.
-   */
-  #allocateNetworks(
+  /** Chooses subnets for a network that has none. A network gets them when it is created, but an older version may have left them out. */
+  #allocateNetwork(
     view: StoreView,
     service: Service,
     tasks: readonly Task[],
-    networks: readonly Network[],
+    network: Network,
     nowMs: number,
   ): Decision {
-    const [network] = networks
-    if (!network) return NOTHING
     const allocation = allocateNetwork(view, network.id, network.spec, { avoid: reportedRoutes(view) })
     if (allocation.kind === 'refused') {
       this.#blocked.add(service.id)
       const message = `network ${networkName(network, network.id)}: ${allocation.message}`
       return { transactions: refuse(service, tasks, this.name, { code: allocation.code, message }, nowMs) }
     }
-    const object = { ...network, allocated: allocation.allocated }
-    const change = { kind: 'update', object, expectedVersion: network.meta.version } as const
-    return { transactions: [[change]], requeueAtMs: nowMs }
+    return { transactions: [[updateTo({ ...network, allocated: allocation.allocated })]], requeueAtMs: nowMs }
   }
 
   #allocate(view: StoreView, service: Service, tasks: readonly Task[], nowMs: number): Decision {
@@ -225,8 +216,7 @@ export class Allocator implements Controller {
     const { problem, ...rest } = service
     const endpoint = { spec: service.spec.EndpointSpec ?? {}, ports: ports.ports, virtualIps: vips }
     const object: Service = problem?.source === this.name ? { ...rest, endpoint } : { ...service, endpoint }
-    const transaction = [{ kind: 'update', object, expectedVersion: service.meta.version } as const]
-    return { transactions: [transaction], requeueAtMs: nowMs }
+    return { transactions: [[updateTo(object)]], requeueAtMs: nowMs }
   }
 
   /**
@@ -305,9 +295,7 @@ export class Allocator implements Controller {
   }
 
   #exhausted(view: StoreView, serviceId: string, networkId: string, region: Region): Problem {
-    const services = this.#starved.get(networkId)
-    if (services) services.add(serviceId)
-    else this.#starved.set(networkId, new Set([serviceId]))
+    this.#starved.set(networkId, (this.#starved.get(networkId) ?? new Set<string>()).add(serviceId))
     const network = view.get('network', networkId)
     if (!network) return { code: 'NETWORK_NOT_FOUND', message: `network ${networkId} not found` }
     const name = networkName(network, networkId)
@@ -347,7 +335,7 @@ function unallocatedNetworks(view: StoreView, service: Service, tasks: readonly 
 function needsAllocation(view: StoreView, service: Service): boolean {
   const wanted = service.spec.EndpointSpec
   const networks = networksWithVip(view, service)
-  if (!service.endpoint) return needsPorts(wanted) || networks.length > 0
+  if (!service.endpoint) return (wanted?.Ports ?? []).length > 0 || networks.length > 0
   if (!specsEqual(wanted, service.endpoint.spec)) return true
   const held = new Set(service.endpoint.virtualIps.map(({ networkId }) => networkId))
   if (held.size !== networks.length || networks.some((id) => !held.has(id))) return true
@@ -368,15 +356,12 @@ function passOn(service: Service, task: Task, attachments: readonly Attachment[]
   const endpoint = service.endpoint ?? task.endpoint
   const hasEndpoint = endpoint && (endpoint.ports.length > 0 || endpoint.virtualIps.length > 0)
   if (!hasEndpoint && attachments.length === 0) return changes
-  return [
-    { kind: 'update', object: { ...task, endpoint, attachments }, expectedVersion: task.meta.version },
-    ...changes,
-  ]
+  return [updateTo({ ...task, endpoint, attachments }), ...changes]
 }
 
 /** Gives an assigned task its remaining addresses, and clears the error that it showed while it waited for them. */
 function completed(task: Task, attachments: readonly Attachment[], nowMs: number): readonly Change[] {
-  const update: Change = { kind: 'update', object: { ...task, attachments }, expectedVersion: task.meta.version }
+  const update = updateTo({ ...task, attachments })
   const { state, message, error } = task.status
   if (error === '') return [update]
   return [update, { kind: 'task-status', taskId: task.id, status: statusAfter(task, { state, message }, nowMs) }]

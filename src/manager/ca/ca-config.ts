@@ -7,7 +7,7 @@ import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { createRootCa, crossSign } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
-import { type ExternalSigner, externalUrls } from './external-ca.ts'
+import { type ExternalSigner, externalUrls, type Root } from './external-ca.ts'
 import { checkGivenRoot, normalizedPem } from './given-root.ts'
 
 export interface CaChange {
@@ -17,12 +17,6 @@ export interface CaChange {
   readonly external: ExternalSigner
   readonly wallMs: number
   readonly random: Random
-}
-
-interface Root {
-  readonly certPem: string
-  /** empty if an external CA has the key */
-  readonly keyPem: string
 }
 
 /**

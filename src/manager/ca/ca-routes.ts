@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatus } from '../../api/error-status.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type PeerRequest, type PeerResponse, readBody } from '../../lib/net/tls-request.ts'
@@ -83,15 +84,11 @@ export async function forwardIssue(
 }
 
 function errorOf(status: number, body: Buffer): CodedError {
-  try {
-    const { code, reason, message, retryable } = JSON.parse(body.toString('utf8')) as Readonly<Record<string, unknown>>
-    if (typeof message === 'string')
-      return new CodedError(typeof code === 'string' ? code : 'FORBIDDEN', message, {
-        retryable: retryable === true,
-        details: { status, reason },
-      })
-  } catch {
-    // without a JSON body, the error is derived from the HTTP status
-  }
+  const { code, reason, message, retryable } = (tryJson(body.toString('utf8')) ?? {}) as Record<string, unknown>
+  if (typeof message === 'string')
+    return new CodedError(typeof code === 'string' ? code : 'FORBIDDEN', message, {
+      retryable: retryable === true,
+      details: { status, reason },
+    })
   return new CodedError('UNAVAILABLE', `the manager answered with HTTP status ${status}`, { retryable: status >= 500 })
 }

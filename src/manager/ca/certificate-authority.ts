@@ -3,7 +3,6 @@
 // to it.
 
 import { createHash, X509Certificate } from 'node:crypto'
-import type { ManagerAddress } from '../../api/dispatcher.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import { readRequest } from '../../lib/crypto/x509.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -12,7 +11,8 @@ import type { PeerIdentity } from '../../lib/net/connection.ts'
 import { createNodeCertificate, issuerOf, nodeIdentity } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { maxNodeNumber, nextNodeNumber } from '../addresses/node-number.ts'
+import { clusterFull, nextNodeNumber } from '../addresses/node-number.ts'
+import { managerAddresses } from '../dispatcher/cluster-message.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
 import { parseJoinToken, sameToken } from '../trust/join-token.ts'
 import { trustOf } from '../trust/trusted-roots.ts'
@@ -37,36 +37,24 @@ export interface IssueClient {
  */
 const MAX_ATTEMPTS = 5
 
+interface CertificateAuthorityOptions {
+  readonly view: StoreView
+  readonly proposer: Proposer
+  readonly isLeader: () => boolean
+  /** Sends the request to the leader's `/ca/issue`. @throws {CodedError} NO_LEADER, or the leader's error */
+  readonly forwardToLeader: (request: IssueRequest) => Promise<IssueReply>
+  readonly external: ExternalSigner
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
 export class CertificateAuthority {
-  readonly #view: StoreView
-  readonly #proposer: Proposer
-  readonly #isLeader: () => boolean
-  readonly #forwardToLeader: (request: IssueRequest) => Promise<IssueReply>
-  readonly #external: ExternalSigner
-  readonly #clock: Clock
-  readonly #random: Random
-  readonly #log: Log
+  readonly #options: CertificateAuthorityOptions
   readonly #numbersInFlight = new Set<number>()
 
-  constructor(options: {
-    readonly view: StoreView
-    readonly proposer: Proposer
-    readonly isLeader: () => boolean
-    /** Sends the request to the leader's `/ca/issue`. @throws {CodedError} NO_LEADER, or the leader's error */
-    readonly forwardToLeader: (request: IssueRequest) => Promise<IssueReply>
-    readonly external: ExternalSigner
-    readonly clock: Clock
-    readonly random: Random
-    readonly log: Log
-  }) {
-    this.#view = options.view
-    this.#proposer = options.proposer
-    this.#isLeader = options.isLeader
-    this.#forwardToLeader = options.forwardToLeader
-    this.#external = options.external
-    this.#clock = options.clock
-    this.#random = options.random
-    this.#log = options.log
+  constructor(options: CertificateAuthorityOptions) {
+    this.#options = options
   }
 
   /** @throws {CodedError} NO_CLUSTER */
@@ -82,17 +70,17 @@ export class CertificateAuthority {
    */
   async issue(request: IssueRequest, client: IssueClient): Promise<IssueReply> {
     const { asker, remoteHost } = this.#asker(request, client)
-    if (!this.#isLeader())
-      return this.#forwardToLeader({ ...request, onBehalfOf: { nodeId: asker?.nodeId ?? '', remoteHost } })
+    if (!this.#options.isLeader())
+      return this.#options.forwardToLeader({ ...request, onBehalfOf: { nodeId: asker?.nodeId ?? '', remoteHost } })
     const publicKey = readRequest(request.csr)
     if (request.token !== undefined) {
       const node = await this.#join(request.token, request, publicKey, remoteHost)
       return this.#reply(node, request.csr, publicKey)
     }
     if (!asker) throw forbidden('A valid join token is necessary to join this cluster', 'token')
-    const node = this.#view.get('node', asker.nodeId)
+    const node = this.#options.view.get('node', asker.nodeId)
     if (!node) throw forbidden(`node ${asker.nodeId} is not part of the cluster any more`, 'removed')
-    this.#log.info({ nodeId: node.id, role: node.role }, 'certificate renewed')
+    this.#options.log.info({ nodeId: node.id, role: node.role }, 'certificate renewed')
     return this.#reply(node, request.csr, publicKey)
   }
 
@@ -103,7 +91,7 @@ export class CertificateAuthority {
    * @throws {CodedError} FORBIDDEN, NO_CLUSTER, NO_ROOT_KEY, EXTERNAL_CA
    */
   async renewOwn(nodeId: string, csr: string): Promise<IssueReply> {
-    const node = this.#view.get('node', nodeId)
+    const node = this.#options.view.get('node', nodeId)
     if (!node) throw forbidden(`node ${nodeId} is not part of the cluster any more`, 'removed')
     return this.#reply(node, csr, readRequest(csr))
   }
@@ -117,36 +105,33 @@ export class CertificateAuthority {
     if (!onBehalfOf) return { asker: identity, remoteHost }
     const refusal =
       identity && !identity.expired
-        ? authorizeNode(this.#view, identity, 'manager', true)
+        ? authorizeNode(this.#options.view, identity, 'manager', true)
         : { message: 'only managers may ask for other nodes', reason: 'anonymous' }
     if (refusal) throw forbidden(refusal.message, refusal.reason)
     return { asker: onBehalfOf.nodeId ? onBehalfOf : undefined, remoteHost: onBehalfOf.remoteHost }
   }
 
   async #join(token: string, request: IssueRequest, publicKey: Buffer, remoteHost: string): Promise<Node> {
+    const { view, proposer, clock, log } = this.#options
     const role = this.#roleOf(token)
     const id = nodeIdOf(publicKey)
     for (let attempt = 1; ; attempt++) {
-      const existing = this.#view.get('node', id)
+      const existing = view.get('node', id)
       if (existing) return existing
-      const number = nextNodeNumber(this.#view, this.#numbersInFlight)
-      if (number === undefined)
-        throw new CodedError(
-          'CLUSTER_FULL',
-          `the cluster has ${maxNodeNumber(this.#view.cluster()?.spec)} nodes, which is the most it can have`,
-        )
+      const number = nextNodeNumber(view, this.#numbersInFlight)
+      if (number === undefined) throw clusterFull(view)
       const node = newNode({
         id,
         role,
         availability: request.availability ?? 'active',
         number,
         address: remoteHost,
-        wallMs: this.#clock.wallMs(),
+        wallMs: clock.wallMs(),
       })
       this.#numbersInFlight.add(number)
       try {
-        await this.#proposer.propose([{ kind: 'create', object: node }])
-        this.#log.info({ nodeId: id, role, number, address: remoteHost }, 'node joined')
+        await proposer.propose([{ kind: 'create', object: node }])
+        log.info({ nodeId: id, role, number, address: remoteHost }, 'node joined')
         return node
       } catch (error) {
         const code = errorCode(error)
@@ -180,7 +165,7 @@ export class CertificateAuthority {
       // certificates of the new root.
       certPem: rotation ? `${certPem.trimEnd()}\n${rotation.crossSignedPem}` : certPem,
       rootsPem: trustOf(cluster).rootsPem,
-      managers: managerAddresses(this.#view),
+      managers: managerAddresses(this.#options.view),
     }
   }
 
@@ -203,18 +188,18 @@ export class CertificateAuthority {
         root,
         identity,
         publicKey,
-        wallMs: this.#clock.wallMs(),
+        wallMs: this.#options.clock.wallMs(),
         lifeMs: certLifeMs(cluster),
-        random: this.#random,
+        random: this.#options.random,
       })
     }
-    const certPem = await this.#external.signNode(urls, trustOf(cluster).rootsPem, csr, identity)
+    const certPem = await this.#options.external.signNode(urls, trustOf(cluster).rootsPem, csr, identity)
     checkSigned(certPem, root.certPem, publicKey, identity)
     return certPem
   }
 
   #cluster(): Cluster {
-    const cluster = this.#view.cluster()
+    const cluster = this.#options.view.cluster()
     if (!cluster)
       throw new CodedError('NO_CLUSTER', 'this manager has not caught up with the cluster yet', { retryable: true })
     return cluster
@@ -235,10 +220,6 @@ function checkSigned(certPem: string, rootPem: string, publicKey: Uint8Array, wa
       retryable: true,
     })
   }
-}
-
-function managerAddresses(view: StoreView): readonly ManagerAddress[] {
-  return view.managers().flatMap(({ id, manager }) => (manager ? [{ nodeId: id, address: manager.address }] : []))
 }
 
 /** 25 characters of 0-9a-z, derived from the node's public key. */

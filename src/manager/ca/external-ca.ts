@@ -5,6 +5,7 @@ import { request } from 'node:https'
 import { type ConnectionOptions, connect } from 'node:tls'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { createRootRequest } from '../../lib/crypto/x509.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { PeerIdentity } from '../../lib/net/connection.ts'
 import { readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
@@ -31,6 +32,12 @@ export function externalUrls(spec: SwarmSpec, certPem: string, currentPem: strin
   )
 }
 
+export interface Root {
+  readonly certPem: string
+  /** empty if an external CA has the key */
+  readonly keyPem: string
+}
+
 export interface ExternalSigner {
   /**
    * Checks that a CA answers at the URL, with a TLS certificate that the root has signed.
@@ -47,11 +54,7 @@ export interface ExternalSigner {
    * only the current root can verify certificates of `next`.
    * @throws {CodedError} EXTERNAL_CA
    */
-  crossSign(
-    urls: readonly string[],
-    rootsPem: readonly string[],
-    next: { readonly certPem: string; readonly keyPem: string },
-  ): Promise<string>
+  crossSign(urls: readonly string[], rootsPem: readonly string[], next: Root): Promise<string>
 }
 
 export class CfsslSigner implements ExternalSigner {
@@ -99,11 +102,7 @@ export class CfsslSigner implements ExternalSigner {
     })
   }
 
-  crossSign(
-    urls: readonly string[],
-    rootsPem: readonly string[],
-    next: { readonly certPem: string; readonly keyPem: string },
-  ): Promise<string> {
+  crossSign(urls: readonly string[], rootsPem: readonly string[], next: Root): Promise<string> {
     return this.#sign(urls, rootsPem, {
       hosts: [],
       certificate_request: createRootRequest(next.certPem, next.keyPem),
@@ -150,21 +149,20 @@ export class CfsslSigner implements ExternalSigner {
 }
 
 function parseUrl(url: string): URL {
-  try {
-    return new URL(url)
-  } catch {
-    throw failed(url, 'it is not a URL')
-  }
+  if (!URL.canParse(url)) throw failed(url, 'it is not a URL')
+  return new URL(url)
+}
+
+interface SignAnswer {
+  readonly success?: unknown
+  readonly errors?: unknown
+  readonly result?: { readonly certificate?: unknown }
 }
 
 function certificateIn(url: string, text: string): string {
-  let answer: { readonly success?: unknown; readonly errors?: unknown; readonly result?: { certificate?: unknown } }
-  try {
-    answer = (JSON.parse(text) ?? {}) as typeof answer
-  } catch {
-    throw failed(url, 'unable to parse JSON response')
-  }
-  const { success, result, errors } = answer
+  const answer = tryJson(text)
+  if (answer === undefined) throw failed(url, 'unable to parse JSON response')
+  const { success, result, errors } = (answer ?? {}) as SignAnswer
   if (success === true && typeof result?.certificate === 'string') return result.certificate
   const why = Array.isArray(errors) && errors.length > 0 ? JSON.stringify(errors).slice(0, 500) : 'no certificate'
   throw failed(url, `certificate signing request failed: ${why}`)

@@ -11,16 +11,7 @@ const MIN_RSA_BITS = 2048
 
 /** Only the certificates of a PEM text, with normalized lines, so that equal certificates have equal texts. */
 export function normalizedPem(pem: string): string {
-  const blocks = pem.match(PEM_BLOCK) ?? []
-  return blocks
-    .map(
-      (block) =>
-        `${block
-          .trim()
-          .split(/\s*\n\s*/)
-          .join('\n')}\n`,
-    )
-    .join('')
+  return (pem.match(PEM_BLOCK) ?? []).map((block) => `${block.replace(/\s*\n\s*/g, '\n')}\n`).join('')
 }
 
 /**

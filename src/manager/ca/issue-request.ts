@@ -1,6 +1,7 @@
 // Requests and answers of `/ca/root` and `/ca/issue`: JSON on the control port.
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError } from '../../lib/errors.ts'
 
 export const MAX_CA_BODY_BYTES = 64 * 1024
@@ -86,13 +87,9 @@ function isManagerAddress(value: unknown): value is ManagerAddress {
 }
 
 function parseObject(body: Uint8Array): Readonly<Record<string, unknown>> {
-  try {
-    const value: unknown = JSON.parse(Buffer.from(body).toString('utf8'))
-    if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>
-  } catch {
-    // invalid JSON is refused below, like every value that is not an object
-  }
-  throw malformed('body')
+  const value = tryJson(Buffer.from(body).toString('utf8'))
+  if (typeof value !== 'object' || value === null) throw malformed('body')
+  return value as Readonly<Record<string, unknown>>
 }
 
 function malformed(what: string): CodedError {

@@ -6,7 +6,7 @@ import type { Cluster, Node } from '../../api/objects.ts'
 import { tlsInfo } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import { type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { makeJoinToken, rootDigest } from '../trust/join-token.ts'
 import { trustOf } from '../trust/trusted-roots.ts'
 
@@ -47,7 +47,7 @@ export class RootRotation implements Controller {
     if (!cluster?.rootCa.rotation || unrotatedNodes(cluster, view.list('node')).length > 0) return NOTHING
     const object = rotatedCluster(cluster, random)
     return {
-      transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }]],
+      transactions: [[updateTo(object)]],
       done: { message: 'root certificate rotated', fields: { digest: object.rootCa.digest } },
     }
   }

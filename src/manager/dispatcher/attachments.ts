@@ -9,19 +9,14 @@ import type { Network, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
-import type { Random } from '../../lib/random.ts'
-import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { find } from '../store/lookup.ts'
-import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
+import { type Change, type StoreView, updateTo } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 
-export interface AttachmentsOptions {
-  readonly view: StoreView
-  readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
-  readonly proposer: Proposer
-  readonly clock: Clock
-  readonly random: Random
-}
+type AttachmentsOptions = Omit<LoopOptions, 'log'>
 
 /** How long an attachment waits for its address. Docker Swarm has the same limit. */
 const ALLOCATION_TIMEOUT_MS = 20_000
@@ -83,10 +78,7 @@ export class Attachments {
       jobIteration: undefined,
       startAfter: '',
     }
-    await proposer.propose([
-      { kind: 'check', objectKind: 'network', id: network.id, expectedVersion: network.meta.version },
-      { kind: 'create', object: task },
-    ])
+    await proposer.propose([unchanged(network), { kind: 'create', object: task }])
     const given = await this.#allocated(task.id)
     if (given?.status.state === 'assigned') {
       const addresses = given.attachments.flatMap((attachment) => attachment.addresses)
@@ -144,7 +136,7 @@ export class Attachments {
       const ended = { state: 'shutdown', message: 'detached' } as const
       try {
         await proposer.propose([
-          { kind: 'update', object: { ...task, desiredState: 'remove' }, expectedVersion: task.meta.version },
+          updateTo({ ...task, desiredState: 'remove' }),
           { kind: 'task-status', taskId: task.id, status: statusAfter(task, ended, clock.wallMs()) },
         ])
         return
@@ -162,8 +154,7 @@ function newNames(task: Task, { containerName, aliases }: AttachmentRequest): re
     return []
   const Networks = (task.spec.Networks ?? []).map((wanted) => ({ ...wanted, Aliases: aliases }))
   const spec = { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerName }, Networks }
-  const object = { ...task, spec, attachments: [{ ...given, aliases }] }
-  return [{ kind: 'update', object, expectedVersion: task.meta.version }]
+  return [updateTo({ ...task, spec, attachments: [{ ...given, aliases }] })]
 }
 
 function newStatus(task: Task, { isStopped = false }: AttachmentRequest, nowMs: number): readonly Change[] {

@@ -20,6 +20,7 @@ import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
+import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
 
@@ -193,8 +194,4 @@ function publishedPorts({ spec, endpoint }: Service): readonly PublishedPort[] {
     if ((port.PublishMode ?? 'ingress') !== 'ingress' || published === 0) return []
     return [{ protocol, published, target, preferLocal: prefersLocal(spec.Labels, { protocol, published }) }]
   })
-}
-
-function addressOnly(cidr: string): string {
-  return cidr.split('/')[0] ?? ''
 }

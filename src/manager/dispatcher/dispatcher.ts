@@ -20,11 +20,11 @@ import { encode } from '../../lib/encoding/codec.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Connection } from '../../lib/net/connection.ts'
-import type { Random } from '../../lib/random.ts'
 import { AwakeClock } from '../../lib/time/awake-clock.ts'
-import { type Clock, formatTime, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
+import { formatTime, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
-import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { Attachments } from './attachments.ts'
 import { ClockWatch } from './clock-watch.ts'
@@ -66,10 +66,7 @@ type Hello = Extract<WorkerMessage, { kind: 'hello' }>
 type Goodbye = Extract<WorkerMessage, { kind: 'goodbye' }>
 type Heartbeat = Extract<WorkerMessage, { kind: 'heartbeat' }>
 
-export interface DispatcherOptions {
-  readonly view: StoreView
-  readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
-  readonly proposer: Proposer
+export interface DispatcherOptions extends LoopOptions {
   readonly siteFeed: (options: SiteFeedOptions) => SiteFeed
   /** the images that a rollback may need */
   readonly imagesOfReleases: (view: StoreView) => readonly string[]
@@ -78,9 +75,6 @@ export interface DispatcherOptions {
   readonly copyImage?: ImageCopier | undefined
   /** The number of nodes up to which the cluster counts as small; SMALL_UP_TO by default. */
   readonly smallUpTo?: number | undefined
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
 }
 
 export class Dispatcher {

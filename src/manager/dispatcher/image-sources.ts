@@ -189,10 +189,10 @@ function loginOf(service: Service): string {
 }
 
 /** Whether the task has a container of this image. If `image` has a digest, only the digests are compared. */
-function hasContainerOf({ spec, status }: Task, image: string): boolean {
-  const own = spec.ContainerSpec?.Image ?? ''
+function hasContainerOf(task: Task, image: string): boolean {
+  const own = imageOf(task)
   const isSame = own === image || (image.includes('@') && digestOf(own) === digestOf(image))
-  return isSame && Boolean(status.container?.ContainerID)
+  return isSame && Boolean(task.status.container?.ContainerID)
 }
 
 const digestOf = (image: string): string | undefined => image.split('@')[1]

@@ -4,18 +4,13 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Node } from '../../api/objects.ts'
 import type { Scope } from '../../lib/async/scope.ts'
 import { errorCode } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { updateNode } from '../store/node-writer.ts'
-import type { Proposer, StoreView } from '../store/types.ts'
 
 /** Returns undefined if the node stays as it is. */
 export type NodeChange = (node: Node) => Node | undefined
 
-export interface NodeWritesOptions {
-  readonly view: StoreView
-  readonly proposer: Proposer
-  readonly log: Log
-}
+type NodeWritesOptions = Pick<LoopOptions, 'view' | 'proposer' | 'log'>
 
 export class NodeWrites {
   readonly #options: NodeWritesOptions

@@ -7,10 +7,7 @@ import { CLUSTER } from '../../api/settings/cluster.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import type { Random } from '../../lib/random.ts'
-import type { Clock } from '../../lib/time/clock.ts'
-import type { StoreView } from '../store/types.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { MAX_MESSAGE_LENGTH, type NodeCommands, type OpenCommand } from './node-commands.ts'
 
 /** After a link has timed out or broken, the pair of nodes uses the detour for this long. */
@@ -24,12 +21,8 @@ export type Way =
   | { readonly link: string; readonly detour?: undefined }
   | { readonly link?: undefined; readonly detour: string }
 
-export interface LinksOptions {
-  readonly view: StoreView
+export interface LinksOptions extends Pick<LoopOptions, 'view' | 'clock' | 'random' | 'log'> {
   readonly commands: NodeCommands
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
 }
 
 type Pair = readonly [Node, Node]

@@ -4,25 +4,16 @@
 
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import type { Random } from '../../lib/random.ts'
 import { AwakeClock, realClock } from '../../lib/time/awake-clock.ts'
-import type { Clock, Timer } from '../../lib/time/clock.ts'
+import type { Timer } from '../../lib/time/clock.ts'
 import { SteadyTime } from '../../lib/time/steady-time.ts'
-import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
+import type { StoreEvent } from '../store/types.ts'
 import type { Controller, Decision, Problem, ReconcileContext } from './controller.ts'
+import type { LoopOptions } from './loop-options.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
-export type Subscribe = (listener: (events: readonly StoreEvent[]) => void) => () => void
-
-export interface KeyedLoopOptions {
+export interface KeyedLoopOptions extends LoopOptions {
   readonly controller: Controller
-  readonly view: StoreView
-  readonly subscribe: Subscribe
-  readonly proposer: Proposer
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
   readonly budget: TurnBudget
 }
 

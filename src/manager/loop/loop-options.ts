@@ -3,8 +3,9 @@
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import type { Proposer, StoreView } from '../store/types.ts'
-import type { Subscribe } from './keyed-loop.ts'
+import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
+
+export type Subscribe = (listener: (events: readonly StoreEvent[]) => void) => () => void
 
 export interface LoopOptions {
   readonly view: StoreView

@@ -2,7 +2,7 @@
 
 import type { Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import type { Transaction } from '../store/types.ts'
+import { type Transaction, updateTo } from '../store/types.ts'
 import type { Problem } from './controller.ts'
 
 /**
@@ -20,7 +20,7 @@ export function serviceProblem(
   if (!problem && shown?.source !== source) return undefined
   if (problem && shown?.message === problem.message) return undefined
   const { problem: _shown, ...rest } = service
-  const { code, message } = problem ?? { code: '', message: '' }
-  const object = problem ? { ...rest, problem: { source, code, message, since: formatTime(nowMs) } } : rest
-  return [{ kind: 'update', object, expectedVersion: service.meta.version }]
+  if (!problem) return [updateTo(rest)]
+  const { code, message } = problem
+  return [updateTo({ ...rest, problem: { source, code, message, since: formatTime(nowMs) } })]
 }

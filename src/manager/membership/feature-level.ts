@@ -5,7 +5,7 @@ import type { Cluster, Node } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
-import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
@@ -47,11 +47,10 @@ export class FeatureLevel implements Controller {
     if (!cluster) return NOTHING
     const featureLevel = raisedFeatureLevel(cluster, view.managers())
     if (featureLevel === undefined) return NOTHING
-    const object = { ...cluster, featureLevel }
     // The transaction fails if a manager's record has changed, because a manager with an older swarmd may be joining right now.
     const managers = view.managers().filter(({ role, manager }) => role === 'manager' || manager)
     return {
-      transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }, ...managers.map(unchanged)]],
+      transactions: [[updateTo({ ...cluster, featureLevel }), ...managers.map(unchanged)]],
       done: { message: 'feature level raised', fields: { featureLevel } },
     }
   }

@@ -7,7 +7,7 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import { requireMovableRanges } from '../addresses/node-range-choice.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
-import type { Change, StoreView, Transaction } from '../store/types.ts'
+import { type Change, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 
 /**
  * Returns the changes to the store. The node `nodeId` becomes the only manager, with the record `manager`; all other managers become
@@ -23,13 +23,12 @@ export function forcedChanges(
 ): Transaction {
   const changes: Change[] = []
   for (const node of view.list('node')) {
-    const expectedVersion = node.meta.version
     if (node.id === nodeId) {
       const spec = { ...node.spec, Role: 'manager' as const }
-      changes.push({ kind: 'update', object: { ...node, spec, role: 'manager', manager }, expectedVersion })
+      changes.push(updateTo({ ...node, spec, role: 'manager', manager }))
     } else if (node.manager || node.role === 'manager' || node.spec.Role === 'manager') {
       const spec = { ...node.spec, Role: 'worker' as const }
-      changes.push({ kind: 'update', object: { ...node, spec, role: 'worker', manager: undefined }, expectedVersion })
+      changes.push(updateTo({ ...node, spec, role: 'worker', manager: undefined }))
     }
   }
   const cluster = view.cluster()
@@ -39,8 +38,7 @@ export function forcedChanges(
     const locks = spec.EncryptionConfig?.AutoLockManagers === true
     const unlockKey = locks ? cluster.unlockKey || newUnlockKey(random) : ''
     const featureLevel = Math.max(cluster.featureLevel, manager.featureLevel)
-    const object = { ...cluster, spec, unlockKey, featureLevel }
-    changes.push({ kind: 'update', object, expectedVersion: cluster.meta.version })
+    changes.push(updateTo({ ...cluster, spec, unlockKey, featureLevel }))
   }
   return changes
 }

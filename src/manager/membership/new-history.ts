@@ -5,7 +5,7 @@ import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import type { Change, StoreView, Transaction } from '../store/types.ts'
+import { type Change, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
 import { updated } from '../volumes/binding.ts'
 import { hasLastingSlot, trackedMounts } from '../volumes/volume-users.ts'
@@ -21,20 +21,10 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
     .filter((task) => isLive(task) && mayRun(task) && compareTaskStates(task.status.state, 'running') < 0)
     .filter((task) => hasLastingSlot(view, task) && trackedMounts(view, task).length > 0)
   const changes: readonly Change[] = [
-    {
-      kind: 'update',
-      object: { ...cluster, history: { id, nodeIds } },
-      expectedVersion: cluster.meta.version,
-    },
+    updateTo({ ...cluster, history: { id, nodeIds } }),
     ...view.list('volume').flatMap((volume) => (volume.move ? [updated(volume, { move: undefined })] : [])),
     ...schedulesAfterRestore(view),
-    ...unstarted.map(
-      (task): Change => ({
-        kind: 'update',
-        object: { ...task, desiredState: 'shutdown' },
-        expectedVersion: task.meta.version,
-      }),
-    ),
+    ...unstarted.map((task) => updateTo({ ...task, desiredState: 'shutdown' })),
   ]
   return packChanges(changes.map((change) => [change]))
 }
@@ -61,9 +51,7 @@ export function endedReleases(store: StoreView, wallMs: number, why: string): re
     endedAt: formatTime(wallMs),
   } as const
   return packChanges([
-    ...open.map(
-      (one): Transaction => [{ kind: 'update', object: { ...one, ...end }, expectedVersion: one.meta.version }],
-    ),
+    ...open.map((one) => [updateTo({ ...one, ...end })]),
     ...hooks.map(({ id }): Transaction => [{ kind: 'remove', objectKind: 'service', id }]),
   ])
 }
@@ -71,9 +59,9 @@ export function endedReleases(store: StoreView, wallMs: number, why: string): re
 /** Makes scheduled jobs idle, so that they start no task for a run that the store does not know has already happened. */
 function schedulesAfterRestore(view: StoreView): readonly Change[] {
   return view.list('service').flatMap((service): readonly Change[] => {
-    const { schedule, jobStatus, meta } = service
+    const { schedule, jobStatus } = service
     if (!schedule || !jobStatus) return []
     const idle = withoutWaiting({ ...service, jobStatus: { ...jobStatus, isIdle: true } }, 'the cluster was restored')
-    return [{ kind: 'update', object: withState(idle, { mayBeOutdated: true }), expectedVersion: meta.version }]
+    return [updateTo(withState(idle, { mayBeOutdated: true }))]
   })
 }

@@ -8,12 +8,12 @@ import { CodedError } from '../../lib/errors.ts'
 import { createNodeCertificate } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import { maxNodeNumber, nextNodeNumber } from '../addresses/node-number.ts'
+import { clusterFull, nextNodeNumber } from '../addresses/node-number.ts'
 import { certLifeMs, newNode } from '../ca/create-cluster.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
 import { Store } from '../store/store.ts'
-import type { Change, Transaction } from '../store/types.ts'
+import { type Transaction, updateTo } from '../store/types.ts'
 import { isMigration, withoutRun } from '../tasks/migrations.ts'
 import { isStarting, mayRun } from '../tasks/slots.ts'
 import { trustOf } from '../trust/trusted-roots.ts'
@@ -79,7 +79,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
   const raftId = `${node.id}-${random.id().slice(0, 8)}`
   const manager = { raftId, address, featureLevel: OWN_FEATURE_LEVEL }
   const index = backup.index + INDEXES_LEFT_OUT
-  apply(store, index, wallMs, [...(former ? [] : [{ kind: 'create' as const, object: node }])])
+  apply(store, index, wallMs, former ? [] : [{ kind: 'create', object: node }])
   apply(store, index, wallMs, forcedChanges(store, node.id, manager, {}, random))
   apply(store, index, wallMs, awaiting(store, options, node.id))
   for (const transaction of [
@@ -103,11 +103,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
 
 function addedNode(store: Store, { availability, host, wallMs, random }: RestoreOptions): Node {
   const number = nextNodeNumber(store)
-  if (number === undefined)
-    throw new CodedError(
-      'CLUSTER_FULL',
-      `the cluster has ${maxNodeNumber(store.cluster()?.spec)} nodes, which is the most it can have`,
-    )
+  if (number === undefined) throw clusterFull(store)
   return newNode({ id: random.id(), role: 'manager', availability, number, address: host, wallMs })
 }
 
@@ -117,13 +113,7 @@ function awaiting(store: Store, { host, wallMs, awaitNodesMs }: RestoreOptions, 
   const others = store
     .list('node')
     .filter(({ id, status }) => id !== ownId && status.state !== 'down' && status.address !== host)
-  return others.map(
-    (node): Change => ({
-      kind: 'update',
-      object: { ...node, awaitedUntil, awaitedMs: awaitNodesMs },
-      expectedVersion: node.meta.version,
-    }),
-  )
+  return others.map((node) => updateTo({ ...node, awaitedUntil, awaitedMs: awaitNodesMs }))
 }
 
 /** Stops unfinished migrations from starting after the restore. They may have run since the backup, and newer ones after them. */
@@ -135,9 +125,7 @@ function idleMigrations(store: Store): readonly Transaction[] {
     // Remove a task that no worker has received, because no worker would report its end.
     ...unstarted.map((task): Task => ({ ...task, desiredState: mayRun(task) ? 'shutdown' : 'remove' })),
   ]
-  return packChanges(
-    objects.map((object): Transaction => [{ kind: 'update', object, expectedVersion: object.meta.version }]),
-  )
+  return packChanges(objects.map((object) => [updateTo(object)]))
 }
 
 function apply(store: Store, index: number, wallMs: number, transaction: Transaction): void {

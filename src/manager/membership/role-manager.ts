@@ -4,10 +4,9 @@
 
 import type { Node } from '../../api/objects.ts'
 import { errorCode } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { updateNode } from '../store/node-writer.ts'
-import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
 
 const RETRY_MS = 1000
 
@@ -36,28 +35,13 @@ function nextRoleStep(node: Node, ownRaftId: string): RoleStep {
   return node.role === 'worker' ? { kind: 'none' } : { kind: 'demote' }
 }
 
-export class RoleManager {
-  readonly #view: StoreView
-  readonly #proposer: Proposer
-  readonly #consensus: Consensus
-  readonly #subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
-  readonly #clock: Clock
-  readonly #log: Log
+type RoleManagerOptions = Omit<LoopOptions, 'random'> & { readonly consensus: Consensus }
 
-  constructor(options: {
-    readonly view: StoreView
-    readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
-    readonly proposer: Proposer
-    readonly consensus: Consensus
-    readonly clock: Clock
-    readonly log: Log
-  }) {
-    this.#view = options.view
-    this.#subscribe = options.subscribe
-    this.#proposer = options.proposer
-    this.#consensus = options.consensus
-    this.#clock = options.clock
-    this.#log = options.log
+export class RoleManager {
+  readonly #options: RoleManagerOptions
+
+  constructor(options: RoleManagerOptions) {
+    this.#options = options
   }
 
   /**
@@ -65,9 +49,10 @@ export class RoleManager {
    * each step changes the quorum.
    */
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    const { view, subscribe, consensus, clock } = this.#options
     let wake: () => void = () => {}
     let changed = true
-    const unsubscribe = this.#subscribe((events) => {
+    const unsubscribe = subscribe((events) => {
       if (!events.some((event) => event.objectKind === 'node')) return
       changed = true
       wake()
@@ -84,14 +69,14 @@ export class RoleManager {
         changed = false
         if (!(await this.#removeStrangers())) {
           changed = true
-          await sleep(this.#clock, RETRY_MS, signal)
+          await sleep(clock, RETRY_MS, signal)
         }
-        for (const node of this.#view.managers()) {
+        for (const node of view.managers()) {
           if (signal.aborted) return
-          const step = nextRoleStep(node, this.#consensus.ownRaftId)
+          const step = nextRoleStep(node, consensus.ownRaftId)
           if (step.kind !== 'none' && !(await this.#settle(node, step))) {
             changed = true
-            await sleep(this.#clock, RETRY_MS, signal)
+            await sleep(clock, RETRY_MS, signal)
           }
         }
       }
@@ -106,15 +91,15 @@ export class RoleManager {
    * @returns false if another attempt is necessary
    */
   async #removeStrangers(): Promise<boolean> {
-    const { ownRaftId } = this.#consensus
-    for (const { raftId, nodeId } of this.#consensus.members()) {
-      const node = this.#view.get('node', nodeId)
-      if (raftId === ownRaftId || node?.manager || node?.role === 'manager') continue
+    const { view, consensus, log } = this.#options
+    for (const { raftId, nodeId } of consensus.members()) {
+      const node = view.get('node', nodeId)
+      if (raftId === consensus.ownRaftId || node?.manager || node?.role === 'manager') continue
       try {
-        await this.#consensus.remove(raftId)
-        this.#log.info({ nodeId, raftId }, 'removed a member that is no manager from the consensus group')
+        await consensus.remove(raftId)
+        log.info({ nodeId, raftId }, 'removed a member that is no manager from the consensus group')
       } catch (error) {
-        this.#log.warn(
+        log.warn(
           { nodeId, raftId, code: errorCode(error) },
           'could not remove a member from the consensus group, will try again',
         )
@@ -129,28 +114,29 @@ export class RoleManager {
    * @returns false if another attempt is necessary
    */
   async #settle(node: Node, step: Exclude<RoleStep, { kind: 'none' }>): Promise<boolean> {
+    const { view, proposer, consensus, log } = this.#options
     try {
       switch (step.kind) {
         case 'promote':
-          await updateNode(this.#view, this.#proposer, node.id, (current) => ({ ...current, role: 'manager' }))
+          await updateNode(view, proposer, node.id, (current) => ({ ...current, role: 'manager' }))
           return true
         case 'demote':
-          await updateNode(this.#view, this.#proposer, node.id, (current) =>
+          await updateNode(view, proposer, node.id, (current) =>
             current.spec.Role === 'worker' && !current.manager ? { ...current, role: 'worker' } : undefined,
           )
           return true
         case 'leave-consensus':
-          await this.#consensus.remove(step.raftId)
-          await updateNode(this.#view, this.#proposer, node.id, (current) =>
+          await consensus.remove(step.raftId)
+          await updateNode(view, proposer, node.id, (current) =>
             current.manager?.raftId === step.raftId ? { ...current, manager: undefined, role: 'worker' } : undefined,
           )
           return true
         case 'hand-over':
-          await this.#consensus.transferLeadership()
+          await consensus.transferLeadership()
           return true
       }
     } catch (error) {
-      this.#log.warn(
+      log.warn(
         { nodeId: node.id, step: step.kind, code: errorCode(error) },
         'could not change the role of a node, will try again',
       )

@@ -4,19 +4,17 @@
 // controller's keys are node ids.
 
 import type { Node, Task } from '../../api/objects.ts'
-import { compareTaskStates } from '../../api/spec.ts'
-import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
-import { NOTHING } from '../loop/controller.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { NodeInfo } from '../placement/node-info.ts'
 import { waitsInRoom } from '../placement/slot-room.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { serviceKind } from '../tasks/service-settings.ts'
-import { hasEnded, isLive, isOlder, isRunning } from '../tasks/slots.ts'
+import { isLive, isOlder, isRunning, mayRun } from '../tasks/slots.ts'
 
 export class ConstraintEnforcer implements Controller {
   readonly name = 'constraint enforcer';
@@ -33,12 +31,11 @@ export class ConstraintEnforcer implements Controller {
     const node = view.get('node', nodeId)
     // Only active nodes are checked: the orchestrator empties drained nodes, and paused nodes keep their tasks.
     if (!node || (node.spec.Availability ?? 'active') !== 'active') return NOTHING
-    const tasks = view.tasksOfNode(nodeId).filter((task) => isPlaced(task) && !isRunningMigration(view, task))
+    const tasks = view
+      .tasksOfNode(nodeId)
+      .filter((task) => isLive(task) && mayRun(task) && !isRunningMigration(view, task))
     const units = misplaced(node, tasks, view).map((task): readonly Change[] => {
-      if (task.attachments.length > 0) {
-        const object = { ...task, desiredState: 'shutdown' } as const
-        return [{ kind: 'update', object, expectedVersion: task.meta.version }]
-      }
+      if (task.attachments.length > 0) return [updateTo({ ...task, desiredState: 'shutdown' })]
       const rejection = {
         state: 'rejected',
         message: 'task rejected by constraint enforcer',
@@ -49,10 +46,6 @@ export class ConstraintEnforcer implements Controller {
     })
     return { transactions: packChanges(units) }
   }
-}
-
-function isPlaced(task: Task): boolean {
-  return isLive(task) && compareTaskStates(task.status.state, 'assigned') >= 0 && !hasEnded(task)
 }
 
 /** Whether the node violates only constraints that an update has added. The updater then replaces the task at its own pace. */

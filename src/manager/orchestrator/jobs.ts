@@ -3,7 +3,7 @@
 // including nodes that join later. A new iteration of a job runs all tasks again.
 
 import type { StepJob } from '../../api/hooks/step-job.ts'
-import type { Node, Task } from '../../api/objects.ts'
+import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
@@ -15,6 +15,7 @@ import {
   isDown,
   isInvalidNode,
   isLive,
+  isReadyAndActive,
   isStarting,
   mayRun,
   newest,
@@ -102,7 +103,7 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
         plan.add(...plan.stop(task, 'shutdown'))
       }
     } else if (slot && !isVacated(slot)) superviseSlot(plan, slot)
-    else if (!waits && isCandidate(node) && nodeMeets(node, constraints)) {
+    else if (!waits && isReadyAndActive(node) && nodeMeets(node, constraints)) {
       plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'complete', origin: { kind: 'job' } }))
     }
   }
@@ -116,10 +117,6 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
 export function isVacated(slot: Slot): boolean {
   const last = newest(slot.tasks)
   return last !== undefined && !isLive(last) && ['shutdown', 'orphaned'].includes(last.status.state)
-}
-
-function isCandidate(node: Node): boolean {
-  return node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
 }
 
 /**

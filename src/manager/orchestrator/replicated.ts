@@ -28,10 +28,8 @@ export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): 
   const { kept, surplus } = choose(plan, standing, wanted)
   removeSlots(plan, surplus)
   const filled = addSlots(plan, standing, wanted)
-  forget(
-    plan,
-    vacant.filter((slot) => !filled.has(slot.slot)),
-  )
+  const unused = vacant.filter((slot) => !filled.has(slot.slot))
+  forget(plan, unused)
   stepUpdate(plan, stepDrain(plan, kept), wanted)
 }
 

@@ -9,6 +9,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, stopGraceMs } from '../tasks/service-settings.ts'
@@ -310,5 +311,5 @@ function createBeside(plan: ServicePlan, task: Task, how: Pick<NewTask, 'desired
   } as const
   const failures = plan.isDirty(task) ? 0 : (task.failures ?? 0)
   const successor = plan.create({ slot: task.slot, nodeId: '', failures, origin, ...how })
-  plan.add(successor, { kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })
+  plan.add(successor, unchanged(task))
 }

@@ -10,11 +10,12 @@ import { type Controller, type Decision, NOTHING, type Problem, type ReconcileCo
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import type { Scheduler } from '../scheduler/scheduler.ts'
-import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { asJob } from '../tasks/job-runs.ts'
-import { isGlobal, isJob, serviceKind } from '../tasks/service-settings.ts'
+import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive } from '../tasks/slots.ts'
+import { isUnderWay } from '../tasks/update-run.ts'
 import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'
@@ -22,6 +23,13 @@ import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
 
 const MAX_REMOVALS_PER_LOOK = 1_000
+
+const RECONCILERS: Readonly<Record<ServiceKind, (plan: ServicePlan, tasks: readonly Task[]) => void>> = {
+  replicated: reconcileReplicated,
+  global: reconcileGlobal,
+  'replicated-job': reconcileReplicatedJob,
+  'global-job': reconcileGlobalJob,
+}
 
 export class ServiceController implements Controller {
   readonly name = 'orchestrator'
@@ -102,28 +110,9 @@ export class ServiceController implements Controller {
     if (ofRuns.some((task) => task.desiredState !== 'remove'))
       return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
     const plan = new ServicePlan(view, service, context, this.#ties)
-    if (service.preStartOf) {
-      reconcileStepJob(plan, service.preStartOf, tasks)
-      return plan.decision()
-    }
-    if (service.jobStatus?.isIdle) {
-      reconcileIdleJob(plan, tasks)
-      return plan.decision()
-    }
-    switch (serviceKind(service.spec)) {
-      case 'replicated':
-        reconcileReplicated(plan, tasks)
-        break
-      case 'global':
-        reconcileGlobal(plan, tasks)
-        break
-      case 'replicated-job':
-        reconcileReplicatedJob(plan, tasks)
-        break
-      case 'global-job':
-        reconcileGlobalJob(plan, tasks)
-        break
-    }
+    if (service.preStartOf) reconcileStepJob(plan, service.preStartOf, tasks)
+    else if (service.jobStatus?.isIdle) reconcileIdleJob(plan, tasks)
+    else RECONCILERS[serviceKind(service.spec)](plan, tasks)
     return plan.decision()
   }
 
@@ -185,8 +174,7 @@ function hasNews({ status: old }: Task, { status: next }: Task): boolean {
 
 /** Whether an update or another task in the same slot waits until this task runs. */
 function isReplacement(task: Task, view: StoreView): boolean {
-  const state = view.get('service', task.serviceId)?.updateStatus?.State
-  if (state === 'updating' || state === 'rollback_started') return true
+  if (isUnderWay(view.get('service', task.serviceId)?.updateStatus?.State)) return true
   const others = (one: Task) => one.id !== task.id && one.serviceId === task.serviceId && isLive(one)
   // In a global service, each node is a slot.
   return (task.slot > 0 ? view.tasksOfSlot(task.serviceId, task.slot) : view.tasksOfNode(task.nodeId)).some(others)
@@ -194,11 +182,7 @@ function isReplacement(task: Task, view: StoreView): boolean {
 
 function removeTasks(tasks: readonly Task[], nowMs: number): Decision {
   const left = tasks.filter((task) => task.desiredState !== 'remove')
-  const units = left
-    .slice(0, MAX_REMOVALS_PER_LOOK)
-    .map((task): readonly Change[] => [
-      { kind: 'update', object: { ...task, desiredState: 'remove' }, expectedVersion: task.meta.version },
-    ])
+  const units = left.slice(0, MAX_REMOVALS_PER_LOOK).map((task) => [updateTo({ ...task, desiredState: 'remove' })])
   const requeueAtMs = left.length > MAX_REMOVALS_PER_LOOK ? nowMs : undefined
   return { transactions: packChanges(units), requeueAtMs }
 }

@@ -12,7 +12,7 @@ import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../placement/rejections.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
-import type { Change, StoreView } from '../store/types.ts'
+import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
@@ -186,8 +186,7 @@ export class ServicePlan {
 
   updateService(change: Partial<Service>, ...together: readonly Change[]): void {
     this.#serviceWritten = true
-    const object: Service = { ...this.service, ...change }
-    this.add({ kind: 'update', object, expectedVersion: this.service.meta.version }, ...together)
+    this.add(updateTo({ ...this.service, ...change }), ...together)
   }
 
   /** The desired state of a task that should run. */
@@ -211,7 +210,7 @@ export class ServicePlan {
   }
 
   update(task: Task, change: Partial<Task>): Change {
-    return { kind: 'update', object: { ...task, ...change }, expectedVersion: task.meta.version }
+    return updateTo({ ...task, ...change })
   }
 
   /**

@@ -4,7 +4,7 @@
 // can continue. The controller's keys are service ids.
 
 import { ADDRESS_NOT_HERE } from '../../api/data-plane.ts'
-import type { Node, Service, Task } from '../../api/objects.ts'
+import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
@@ -13,8 +13,9 @@ import { hostPortsOf } from '../placement/node-info.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { isLive, isRunning, slotsOf } from '../tasks/slots.ts'
+import { isLive, isReadyAndActive, isRunning, isStarting, slotsOf } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
+import { hasNoNode } from './handover.ts'
 
 export class StartFirstWatch implements Controller {
   readonly name = 'start-first watch'
@@ -60,7 +61,7 @@ export class StartFirstWatch implements Controller {
 
 /** Whether the scheduler found no node for the task. */
 function isRefused(task: Task): boolean {
-  return task.status.state === 'pending' && task.status.error !== '' && isLive(task)
+  return hasNoNode(task) && isLive(task)
 }
 
 function problemOf(view: StoreView, service: Service): Problem | undefined {
@@ -71,7 +72,8 @@ function problemOf(view: StoreView, service: Service): Problem | undefined {
   const ports = hostPortsOf(refused)
   const limit = refused.spec.Placement?.MaxReplicas ?? 0
   const nodes = view.list('node').filter(({ id }) => refused.nodeId === '' || id === refused.nodeId)
-  const candidates = nodes.filter((node) => isCandidate(node, refused))
+  const constraints = constraintsOf(refused.spec.Placement?.Constraints)
+  const candidates = nodes.filter((node) => isReadyAndActive(node) && nodeMeets(node, constraints))
   if (candidates.length === 0) return undefined
   const running = groupBy(tasks.filter(isRunning), (task) => task.nodeId)
   const there = candidates.map(({ id }) => running.get(id) ?? [])
@@ -97,16 +99,8 @@ function problemOf(view: StoreView, service: Service): Problem | undefined {
  */
 function mayGoOn(tasks: readonly Task[], refused: Task): boolean {
   if (!tasks.some((task) => isRunning(task) && task.specVersion !== refused.specVersion)) return true
-  const starts = (task: Task) =>
-    isLive(task) &&
-    compareTaskStates(task.status.state, 'pending') > 0 &&
-    compareTaskStates(task.status.state, 'running') < 0
+  const starts = (task: Task) => isStarting(task) && compareTaskStates(task.status.state, 'pending') > 0
   const stops = (task: Task) => !isLive(task) && compareTaskStates(task.status.state, 'complete') < 0
   if (tasks.some((task) => task.nodeId !== '' && (starts(task) || stops(task)))) return true
   return slotsOf(tasks, refused.slot === 0).some((slot) => slot.live.filter(isRunning).length > 1)
-}
-
-function isCandidate(node: Node, task: Task): boolean {
-  const isOpen = node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
-  return isOpen && nodeMeets(node, constraintsOf(task.spec.Placement?.Constraints))
 }

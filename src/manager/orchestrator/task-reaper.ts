@@ -6,7 +6,7 @@ import type { Cluster, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { keptIterations } from '../tasks/job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isOlder, newest } from '../tasks/slots.ts'
@@ -68,12 +68,9 @@ export class TaskReaper implements Controller {
     const kept = tasks.filter((task) => !isReapable(task))
     const excess = excessOf(kept, view.get('service', slot.serviceId), view.cluster())
     const superfluous = [...removed, ...excess.filter((task) => !keepsRoom(view, task))]
-    const changes = superfluous.slice(0, MAX_REMOVALS_PER_LOOK).map((task) => ({
-      kind: 'remove' as const,
-      objectKind: 'task' as const,
-      id: task.id,
-      expectedVersion: task.meta.version,
-    }))
+    const changes = superfluous
+      .slice(0, MAX_REMOVALS_PER_LOOK)
+      .map(({ id, meta }): Change => ({ kind: 'remove', objectKind: 'task', id, expectedVersion: meta.version }))
     return {
       transactions: changes.length > 0 ? [changes] : [],
       requeueAtMs: superfluous.length > MAX_REMOVALS_PER_LOOK ? nowMs : undefined,

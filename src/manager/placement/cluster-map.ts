@@ -22,7 +22,14 @@ export class ClusterMap {
   readonly #nodes = new Map<string, NodeInfo>()
   /** by service id: the nodes on which its tasks have failed; entries stay after those tasks are removed */
   readonly #failedOn = new SetMap()
-  #rankings = new RecentMap<string, NodeRanking>(MAX_RANKINGS);
+  #rankings = new RecentMap<string, NodeRanking>(MAX_RANKINGS)
+
+  /** Builds the map without a pause. */
+  static of(view: StoreView): ClusterMap {
+    const map = new ClusterMap()
+    for (const _ of map.build(view)) void _
+    return map
+  }
 
   /**
    * Reads all nodes and their tasks. The caller may pause at each `yield`, but must pass all events that happen during

@@ -2,6 +2,7 @@
 
 import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { Node, Task } from '../../api/objects.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, mayRun, newest } from '../tasks/slots.ts'
 
@@ -11,7 +12,7 @@ const WHAT = 'disk pressure'
 export function diskPressureFilter(isHome: (nodeId: string) => boolean) {
   return {
     check: ({ node }: { readonly node: Node }) => !node.description.DiskPressure?.length || isHome(node.id),
-    explain: (nodes: number) => (nodes === 1 ? `${WHAT} on 1 node` : `${WHAT} on ${nodes} nodes`),
+    explain: (nodes: number) => `${WHAT} on ${countText(nodes, 'node')}`,
     what: WHAT,
     detail: ({ node }: { readonly node: Node }) => (node.description.DiskPressure ?? []).map(spaceLeftText).join(', '),
     dependsOnTasks: false,

@@ -5,10 +5,12 @@ import { isEncrypted } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { MAX_INGRESS_NODE_NUMBER } from '../addresses/node-number.ts'
 import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from '../tasks/architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from '../tasks/constraint.ts'
+import { isReadyAndActive } from '../tasks/slots.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
 import { startsAfterOthers } from './slot-room.ts'
@@ -37,17 +39,13 @@ export interface SharedFilter extends Filter {
 type RoomOn = (info: NodeInfo) => Room
 
 function onNodes(what: string): Pick<Filter, 'what' | 'explain'> {
-  return { what, explain: (nodes) => (nodes === 1 ? `${what} on 1 node` : `${what} on ${nodes} nodes`) }
+  return { what, explain: (nodes) => `${what} on ${countText(nodes, 'node')}` }
 }
 
 const ready: SharedFilter = {
   asks: null,
-  check: ({ node }) =>
-    node.status.state === 'ready' &&
-    (node.spec.Availability ?? 'active') === 'active' &&
-    !lacksEngine(node.description),
-  explain: (nodes) =>
-    nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
+  check: ({ node }) => isReadyAndActive(node) && !lacksEngine(node.description),
+  explain: (nodes) => `${countText(nodes, 'node')} not available for new tasks`,
   what: 'not available for new tasks',
   detail: ({ node: { status, spec, description } }) => {
     if (status.state !== 'ready') return `it is ${status.state}${status.message ? `: ${status.message}` : ''}`

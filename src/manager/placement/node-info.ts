@@ -2,7 +2,6 @@
 // never has to read all tasks of a node.
 
 import type { Node, Task } from '../../api/objects.ts'
-import type { PortConfig } from '../../api/spec.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
 import { type SlotRoom, slotKey, slotRoom, waitsInRoom } from './slot-room.ts'
@@ -14,12 +13,8 @@ export const MAX_FAILURES = 5
 
 export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly string[] {
   return (task.endpoint?.ports ?? [])
-    .filter(isFixedHostPort)
+    .filter((port) => port.PublishMode === 'host' && (port.PublishedPort ?? 0) > 0)
     .map((port) => `${port.Protocol ?? 'tcp'}/${port.PublishedPort}`)
-}
-
-function isFixedHostPort(port: PortConfig): boolean {
-  return port.PublishMode === 'host' && (port.PublishedPort ?? 0) > 0
 }
 
 /**

@@ -18,7 +18,7 @@ import { routeTable } from '../http/route-table.ts'
 import { changesRoutes } from '../http/service-routes.ts'
 import { ACCOUNT_ID, HOST_PREFIX, renewalMs, thumbprintOf } from '../http/web-certificates.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import { type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 
 export type AcmeOrdersOptions = LoopOptions & { readonly acme: AcmeClient }
 
@@ -147,9 +147,7 @@ export class AcmeOrders {
     const { view, proposer } = this.#options
     const current = view.get('certificate', id)
     if (!current) throw new CodedError('NOT_FOUND', 'the route was removed')
-    await proposer.propose([
-      { kind: 'update', object: { ...current, ...fields }, expectedVersion: current.meta.version },
-    ])
+    await proposer.propose([updateTo({ ...current, ...fields })])
   }
 }
 

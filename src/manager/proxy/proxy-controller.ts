@@ -8,7 +8,7 @@ import { followsSettings, proxyObstacle, proxyService, proxySpec } from '../http
 import { RoutePeers } from '../http/route-peers.ts'
 import { changesRoutes, routeReader } from '../http/service-routes.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 
 const SERVICES_AT_ONCE = 50
 
@@ -49,7 +49,7 @@ export class ProxyController implements Controller {
 
 /** Starts a rolling update, as `service update` does. */
 function update(service: Service, spec: ServiceSpec): Change {
-  const object: Service = {
+  return updateTo({
     ...service,
     spec,
     specVersion: 0,
@@ -58,8 +58,7 @@ function update(service: Service, spec: ServiceSpec): Change {
     previousRegistryAuth: service.registryAuth,
     updateStatus: undefined,
     updateProgress: undefined,
-  }
-  return { kind: 'update', object, expectedVersion: service.meta.version }
+  })
 }
 
 function create(id: string, spec: ServiceSpec): Change {

@@ -11,6 +11,7 @@ import { trustOf } from '../http/acme-client.ts'
 import { namedDirectory, renewalIn } from '../http/order-plan.ts'
 import { routeTable } from '../http/route-table.ts'
 import { HOST_PREFIX } from '../http/web-certificates.ts'
+import { updateTo } from '../store/types.ts'
 import type { AcmeOrdersOptions } from './acme-orders.ts'
 
 const HOUR_MS = 3_600_000
@@ -70,9 +71,7 @@ export class RenewalWatch {
     if (current?.certPem !== certPem) return 0
     const renewMs = renewalIn(info, current, validityOf(new X509Certificate(certPem)).fromMs, clock.wallMs())
     if (renewMs !== current.renewMs) {
-      await proposer.propose([
-        { kind: 'update', object: { ...current, renewMs }, expectedVersion: current.meta.version },
-      ])
+      await proposer.propose([updateTo({ ...current, renewMs })])
       log.info({ host, renews: formatTime(renewMs) }, 'the ACME server has named a time of renewal')
     }
     return info.retryAfterMs || ASK_AFTER_MS.usual

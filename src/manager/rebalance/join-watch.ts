@@ -9,7 +9,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { endOfWait } from '../loop/waits.ts'
 import { isRebalancing } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
-import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { newRebalance, planMoves } from './rebalance-plan.ts'
 
 const ABSENT = 'absent'
@@ -53,13 +53,11 @@ export class JoinWatch implements Controller {
   }
 
   #begin(view: StoreView, node: Node, { nowMs, random }: ReconcileContext): Decision {
-    const map = new ClusterMap()
-    for (const _ of map.build(view)) void _
     const onto = [node.id]
     const changes: Change[] = []
     const request = { services: view.list('service'), onto, volumes: false, nowMs }
     const name = node.description.Hostname || node.id
-    for (const planned of planMoves(view, map, request)) {
+    for (const planned of planMoves(view, ClusterMap.of(view), request)) {
       if (!planned) continue
       const { service, moves } = planned
       const rebalance = isRebalancing(service)
@@ -77,12 +75,10 @@ export class JoinWatch implements Controller {
           )
       const isNew = isRebalancing(service) ? rebalance.onto !== service.rebalance.onto : moves.length > 0
       if (!isNew) continue
-      const object: Service = { ...service, rebalance }
-      changes.push({ kind: 'update', object, expectedVersion: service.meta.version })
+      changes.push(updateTo({ ...service, rebalance }))
       if (changes.length >= MAX_SERVICES) return { transactions: [changes], requeueAtMs: nowMs }
     }
-    const transaction: Transaction = [...changes, marked(node, undefined)]
-    return { transactions: [transaction] }
+    return { transactions: [[...changes, marked(node, undefined)]] }
   }
 }
 
@@ -104,6 +100,5 @@ function isAbsent({ status, spec, description }: Node): boolean {
 
 function marked(node: Node, rebalanceDue: string | undefined): Change {
   const { rebalanceDue: _, ...rest } = node
-  const object: Node = rebalanceDue === undefined ? rest : { ...rest, rebalanceDue }
-  return { kind: 'update', object, expectedVersion: node.meta.version }
+  return updateTo(rebalanceDue === undefined ? rest : { ...rest, rebalanceDue })
 }

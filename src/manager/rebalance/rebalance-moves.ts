@@ -6,13 +6,14 @@ import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import type { MoveUnderWay } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import { filtersFor, passes } from '../placement/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../placement/node-info.ts'
 import { spreadLabels } from '../placement/placement.ts'
 import { labelOf } from '../tasks/constraint.ts'
-import { isLive, newest } from '../tasks/slots.ts'
+import { isLive, isReadyAndActive, newest } from '../tasks/slots.ts'
 
 export interface Move {
   readonly task: Task
@@ -87,7 +88,7 @@ export class Balance {
         const levels = labels.map((label, at) =>
           gain(from[at]!.key === to[at]!.key, from[at]!.tasks, to[at]!.tasks, (x, y) => {
             const name = (value: string | undefined) => `${label}=${value}`
-            return `${name(fromValues[at])} has ${tasksText(x)} of the service, ${name(toValues[at])} ${y}`
+            return `${name(fromValues[at])} has ${countText(x, 'task')} of the service, ${name(toValues[at])} ${y}`
           }),
         )
         const [x, y] = [hostnameOf(source.info), hostnameOf(target.info)]
@@ -96,10 +97,12 @@ export class Balance {
             false,
             source.ofService,
             target.ofService,
-            (a, b) => `${x} has ${tasksText(a)} of the service, ${y} ${b}`,
+            (a, b) => `${x} has ${countText(a, 'task')} of the service, ${y} ${b}`,
           ),
         )
-        levels.push(gain(false, source.ofAll, target.ofAll, (a, b) => `${x} has ${tasksText(a)} in all, ${y} ${b}`))
+        levels.push(
+          gain(false, source.ofAll, target.ofAll, (a, b) => `${x} has ${countText(a, 'task')} in all, ${y} ${b}`),
+        )
         if (!best || compareGains(levels, best.gains) < 0) best = { source, target, gains: levels }
       }
     }
@@ -154,7 +157,9 @@ export class Balance {
       const key = JSON.stringify(values)
       const place = places.get(key) ?? { values, branches: path, source: undefined, target: undefined }
       places.set(key, place)
-      if (hasTask(info.node.id) && isOpen(info) && (!place.source || isFuller(load, place.source))) place.source = load
+      // The orchestrator itself replaces the tasks of nodes that are down or drained, and paused nodes keep their tasks.
+      const isSource = hasTask(info.node.id) && isReadyAndActive(info.node)
+      if (isSource && (!place.source || isFuller(load, place.source))) place.source = load
       if (onto.length > 0 && !onto.includes(info.node.id)) continue
       if (place.target && !isFuller(place.target, load)) continue
       if (info.recentFailures(first.serviceId, first.specVersion, nowMs) >= MAX_FAILURES) continue
@@ -184,7 +189,7 @@ interface Gain {
  * tasks are spread evenly; `change` is half of what the move adds to this sum. With `same`, both nodes are in the same
  * group, so nothing changes.
  */
-function gain(same: boolean, x: number, y: number, text: (x: string | number, y: string | number) => string): Gain {
+function gain(same: boolean, x: number, y: number, text: (x: number, y: string | number) => string): Gain {
   return { change: same ? 0 : y - x + 1, text: () => text(x, y === 0 ? 'none' : y) }
 }
 
@@ -197,18 +202,6 @@ function isFuller(a: Load, b: Load): boolean {
   return a.ofService === b.ofService ? a.ofAll > b.ofAll : a.ofService > b.ofService
 }
 
-/**
- * Whether tasks may be moved away from the node. On nodes that are down or drained, the orchestrator replaces the tasks itself, and paused
- * nodes keep their tasks.
- */
-function isOpen({ node }: NodeInfo): boolean {
-  return node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
-}
-
 function hostnameOf({ node }: NodeInfo): string {
   return node.description.Hostname || node.id
-}
-
-function tasksText(count: string | number): string {
-  return `${count} ${count === 1 ? 'task' : 'tasks'}`
 }

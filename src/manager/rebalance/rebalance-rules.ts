@@ -9,11 +9,14 @@ import { isMigration } from '../tasks/migrations.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
 import { isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
+import { isPaused, isUnderWay } from '../tasks/update-run.ts'
 import { isHeldByData } from './rebalance-volumes.ts'
 
-export type Obstacle =
-  /** Why a service cannot be rebalanced. With `never`, waiting does not help; with `not-now`, the service can be rebalanced later. */
-  { readonly kind: 'never'; readonly reason: string } | { readonly kind: 'not-now'; readonly reason: string }
+/** Why a service cannot be rebalanced. With `never`, waiting does not help; with `not-now`, the service can be rebalanced later. */
+export interface Obstacle {
+  readonly kind: 'never' | 'not-now'
+  readonly reason: string
+}
 
 /**
  * Returns why the service cannot be rebalanced now; undefined if it can.
@@ -38,12 +41,12 @@ export function obstacleOf(
     }
   }
   const state = updateStatus?.State
-  if (state === 'updating' || state === 'rollback_started') return { kind: 'never', reason: 'it is being updated' }
+  if (isUnderWay(state)) return { kind: 'never', reason: 'it is being updated' }
   const tasks = view.tasksOfService(service.id).filter(isLive)
   const dirty = new DirtyTasks(service)
   if (tasks.some((task) => dirty.has(task, view.get('node', task.nodeId)))) {
-    const isPaused = state === 'paused' || state === 'rollback_paused'
-    return { kind: isPaused ? 'never' : 'not-now', reason: `its update is ${isPaused ? 'paused' : 'about to begin'}` }
+    if (isPaused(state)) return { kind: 'never', reason: 'its update is paused' }
+    return { kind: 'not-now', reason: 'its update is about to begin' }
   }
   const running = new Set([...tasks.filter(isRunning).map((task) => task.slot), ...moving]).size
   const wanted = replicas(spec)

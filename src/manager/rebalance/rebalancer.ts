@@ -14,7 +14,8 @@ import { endOfWatch } from '../loop/waits.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import { accountOf, isRebalancing, type MoveUnderWay, type RunAccount } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { withMove } from '../volumes/moves.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
 import { movableTasks, moveOrder, obstacleOf } from './rebalance-rules.ts'
@@ -72,7 +73,7 @@ export class Rebalancer implements Controller {
       return NOTHING
     }
     const pass = new Pass(view, context, () => {
-      this.#map ??= mapOf(view)
+      this.#map ??= ClusterMap.of(view)
       return this.#map
     })
     for (const service of services.toSorted(byTurn)) pass.look(service)
@@ -226,18 +227,9 @@ class Pass {
       },
       this.#context.nowMs,
     )
-    const expectedVersion = task.meta.version
-    if (order === 'start-first' || followsPredecessor) {
-      return [
-        { kind: 'create', object },
-        { kind: 'check', objectKind: 'task', id: task.id, expectedVersion },
-      ]
-    }
+    if (order === 'start-first' || followsPredecessor) return [{ kind: 'create', object }, unchanged(task)]
     const predecessor = this.#view.get('task', task.id)!
-    return [
-      { kind: 'create', object },
-      { kind: 'update', object: { ...predecessor, desiredState: 'shutdown' }, expectedVersion },
-    ]
+    return [{ kind: 'create', object }, updateTo({ ...predecessor, desiredState: 'shutdown' })]
   }
 
   #end(service: Rebalanced, state: 'completed' | 'stopped', message: string): void {
@@ -245,13 +237,6 @@ class Pass {
   }
 
   #write(service: Rebalanced, change: Partial<Rebalance>, ...together: readonly Change[]): void {
-    const object: Service = { ...service, rebalance: { ...service.rebalance, ...change } }
-    this.#units.push([{ kind: 'update', object, expectedVersion: service.meta.version }, ...together])
+    this.#units.push([updateTo({ ...service, rebalance: { ...service.rebalance, ...change } }), ...together])
   }
-}
-
-function mapOf(view: StoreView): ClusterMap {
-  const map = new ClusterMap()
-  for (const _ of map.build(view)) void _
-  return map
 }

@@ -6,20 +6,14 @@ import { type AnswerCounts, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../..
 import type { Release, Task } from '../../api/objects.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'
+import { parseTime, sleep } from '../../lib/time/clock.ts'
 import { proxyService } from '../http/proxy-service.ts'
-import type { Subscribe } from '../loop/keyed-loop.ts'
-import type { StoreView } from '../store/types.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { hasEndpoints, isServing } from '../tasks/serving.ts'
 import { type AnswerTally, allowedIncrease, answerTallies, tallyKey } from './error-gate.ts'
 
-export interface AnswerWatchOptions {
-  readonly view: StoreView
-  readonly subscribe: Subscribe
+export interface AnswerWatchOptions extends Pick<LoopOptions, 'view' | 'subscribe' | 'clock' | 'log'> {
   readonly open: (nodeId: string, request: StreamRequest, signal: AbortSignal) => AsyncIterable<Uint8Array>
-  readonly clock: Clock
-  readonly log: Log
 }
 
 /**

@@ -7,11 +7,11 @@ import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
-import type { StoreView } from '../store/types.ts'
+import { type StoreView, updateTo } from '../store/types.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
 import { evaluateSteps, lateStep, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { releasedServices } from './history.ts'
-import { overtaken, replaced } from './new-release.ts'
+import { overtaken } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
 import { partialRelease } from './partial-release.ts'
 import type { StepWatches } from './step-watches.ts'
@@ -63,7 +63,7 @@ export function applyRelease(
     return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
   // Write the release too, so that the store refuses a later release that was planned without these changes.
   if (next.transactions.length > 0 && !isLate)
-    return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
+    return { transactions: [...next.transactions, [updateTo({ ...release, steps })]] }
 
   const part = !release.asker && steps.every(isDone) ? partialRelease(view, release.stack) : undefined
   const isFailure = part !== undefined || (hasFailed && !(isRunning && steps.some(isOpen)))
@@ -74,7 +74,7 @@ export function applyRelease(
   const lookMs = Math.min(evaluated.nextLookMs, deadlineMs)
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
-  return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }
+  return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[updateTo({ ...release, steps })]] }
 }
 
 /**
@@ -98,7 +98,7 @@ function stored(release: Release): Decision {
   const reason =
     state === 'failed' && rollsBackOnFailure ? 'the stack has no good release to return to' : release.reason
   return {
-    transactions: [[replaced({ ...release, reason })]],
+    transactions: [[updateTo({ ...release, reason })]],
     done: { message: 'release changed its state', fields: { stack, number, state } },
   }
 }

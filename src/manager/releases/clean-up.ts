@@ -14,8 +14,7 @@ import { type Asker, authorizeRemoval } from '../rbac/authorize-change.ts'
 import { checkUnused, requireUnused } from '../specs/in-use.ts'
 import { objectsOf, specsOfReleases } from '../specs/release-needs.ts'
 import type { StackObject } from '../store/assumed-view.ts'
-import type { Change, StoreView } from '../store/types.ts'
-import { replaced } from './new-release.ts'
+import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { actingRights } from './step-writes.ts'
 
 const KINDS = ['secret', 'config', 'network'] as const
@@ -56,7 +55,7 @@ export function cleanUpRelease(view: StoreView, stack: string, context: Reconcil
   const { caller } = release.asker
   const asker = (): Asker => ({ caller, rights: actingRights(view, release, context.nowMs) })
   const { cleanUp, removals } = nextRemovals(view, stack, release.cleanUp, asker)
-  const transaction = [replaced({ ...release, cleanUp }), ...removals]
+  const transaction = [updateTo({ ...release, cleanUp }), ...removals]
   return { transactions: [removals.length > 0 ? withStepRecord(view, release, transaction, context) : transaction] }
 }
 

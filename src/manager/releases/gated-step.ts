@@ -39,13 +39,9 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   const { reason: _reason, taskId: _task, ...bare } = step
 
   const good = lastGood(view.releasesOf(release.stack))
-  const before = [good && revisionsIn(view, good).get(step.service)?.spec, service.previousSpec]
-  const routes = routeGate(
-    view,
-    service,
-    before.filter((spec) => spec !== undefined),
-    nowMs,
-  )
+  const goodSpec = good && revisionsIn(view, good).get(step.service)?.spec
+  const before = [goodSpec, service.previousSpec].filter((spec) => spec !== undefined)
+  const routes = routeGate(view, service, before, nowMs)
   if (routes.kind !== 'passed' && hasFailed) return step
   if (routes.kind === 'failed') return { ...bare, state: 'failed', reason: routes.reason, taskId: routes.taskId }
 

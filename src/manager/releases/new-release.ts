@@ -8,7 +8,7 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isSameSpec } from '../rbac/update-of.ts'
-import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../store/types.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 
 export type Content = Pick<RevisionRecord, 'spec' | 'registryAuth'>
@@ -76,7 +76,7 @@ export function nextTransaction(
   // Check that the earlier releases are unchanged: a reused revision is safe from removal only while its release exists.
   const earlier = history.map((one): Change => {
     if (one.state !== 'running') return unchanged(one)
-    return replaced(
+    return updateTo(
       ended ?? overtaken(one, `release ${release.number}${draft.user && ` of ${draft.user}`}`, context.nowMs),
     )
   })
@@ -89,10 +89,6 @@ export function nextTransaction(
  */
 export function overtaken(release: Release, by: string, nowMs: number): Release {
   return { ...release, state: 'overtaken', reason: `${by} has overtaken it`, endedAt: formatTime(nowMs) }
-}
-
-export function replaced(release: Release): Change {
-  return { kind: 'update', object: release, expectedVersion: release.meta.version }
 }
 
 export function neededRevisions(history: readonly Release[]): ReadonlySet<string> {

@@ -80,11 +80,8 @@ export function nextSteps(
   const isMoving = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !held.has(service) && !refused.has(service))
   if (steps.some(isMoving)) return { steps, transactions, held }
-  return {
-    steps: steps.map((step) => (refused.has(step.service) ? inState(step, 'failed', step.reason) : step)),
-    transactions,
-    held,
-  }
+  const ended = steps.map((step) => (refused.has(step.service) ? inState(step, 'failed', step.reason) : step))
+  return { steps: ended, transactions, held }
 }
 
 function isWaiting({ state }: ReleaseStep): boolean {

@@ -7,6 +7,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { applyRelease } from './apply-release.ts'
 import { cleanUpRelease } from './clean-up.ts'
@@ -136,11 +137,7 @@ function removeLeftovers(view: StoreView, stack: string): Decision {
     .filter((service) => isLeftOver(view, history, service))
     .map(({ id, meta }): readonly Change[] => [
       // Check the tasks' versions, because the scheduler may be assigning a waiting task right now.
-      ...view
-        .tasksOfService(id)
-        .map(
-          (task): Change => ({ kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version }),
-        ),
+      ...view.tasksOfService(id).map(unchanged),
       { kind: 'remove', objectKind: 'service', id, expectedVersion: meta.version },
     ])
   return { transactions: packChanges(units) }

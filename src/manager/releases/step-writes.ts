@@ -24,7 +24,7 @@ import {
   updatedService,
   type Writer,
 } from '../specs/service-changes.ts'
-import type { StoreView, Transaction } from '../store/types.ts'
+import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
@@ -85,11 +85,7 @@ function withdrawnMigrations(view: StoreView, service: Service): Transaction {
     .tasksOfService(service.id)
     .filter((task) => isLive(task) && !hasEnded(task))
     .slice(0, MAX_WITHDRAWN)
-    .map((task) => ({
-      kind: 'update',
-      object: { ...task, desiredState: 'remove' },
-      expectedVersion: task.meta.version,
-    }))
+    .map((task) => updateTo({ ...task, desiredState: 'remove' }))
 }
 
 /**

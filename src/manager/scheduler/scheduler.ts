@@ -37,7 +37,8 @@ import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
 import { nodesToRetry, rejectionsOf } from '../placement/rejections.ts'
 import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
-import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import type { VolumePlacement } from './volume-placement.ts'
 
@@ -420,19 +421,14 @@ class Pass {
     const chosen = { nodeId: info.node.id, genericResources: given ?? [], ...(placement ? { placement } : {}) }
     const assigned: Task = { ...task, ...chosen, ...binding.fields, ...(sharesRoom && { sharesRoom }) }
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
-    const changes: Change[] = [{ kind: 'task-status', taskId: task.id, status }]
     // Write the whole task only if one of its fields changes. Otherwise, as for most global tasks, a version check is enough.
-    if (
+    const hasNewFields =
       task.nodeId !== assigned.nodeId ||
       sharesRoom ||
       assigned.genericResources.length > 0 ||
       Object.keys(binding.fields).length > 0
-    ) {
-      changes.unshift({ kind: 'update', object: assigned, expectedVersion: task.meta.version })
-    } else {
-      changes.unshift({ kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })
-    }
-    this.units.push([...changes, ...binding.changes])
+    const write = hasNewFields ? updateTo(assigned) : unchanged(task)
+    this.units.push([write, { kind: 'task-status', taskId: task.id, status }, ...binding.changes])
     const proposed = { ...assigned, status }
     this.proposed.set(task.id, proposed)
     this.#map.propose(proposed)
@@ -460,7 +456,7 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
   const changes: Change[] = []
   if (hasAddresses(task)) {
     const attachments = task.attachments.map((attachment) => ({ ...attachment, addresses: [] }))
-    changes.push({ kind: 'update', object: { ...task, attachments }, expectedVersion: task.meta.version })
+    changes.push(updateTo({ ...task, attachments }))
   }
   if (task.status.error !== error) {
     const status = statusAfter(task, { state: 'pending', message: task.status.message, error, wait }, nowMs)

@@ -15,7 +15,7 @@ import { withSchedule } from '../cron/with-schedule.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { isFromTheFuture, startOfWatch } from '../loop/waits.ts'
-import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob, openRun } from '../tasks/job-runs.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { deployedRun, hasWorkingTask, runResult, tasksOfIteration } from './run-result.ts'
@@ -68,8 +68,7 @@ export class ScheduleController implements Controller {
     if (!service) return NOTHING
     const schedule = scheduleOf(view, service.spec)
     const next = decided(view, service, schedule, { nowMs, steadySinceMs, reportedMs })
-    if (next !== service)
-      return { transactions: [[{ kind: 'update', object: next, expectedVersion: service.meta.version }]] }
+    if (next !== service) return { transactions: [[updateTo(next)]] }
     const open = openRun(service)
     if (open || service.schedule?.waitingMs !== undefined) this.#waiting.add(id)
     if (!schedule) return NOTHING

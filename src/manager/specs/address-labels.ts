@@ -4,7 +4,7 @@
 
 import type { Service } from '../../api/objects.ts'
 import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX } from '../../api/publish-addresses.ts'
-import type { Labels, ServiceSpec } from '../../api/spec.ts'
+import type { Labels, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { addressHolder, rival, unsuitableAddress } from '../addresses/static-addresses.ts'
@@ -45,7 +45,7 @@ function publishProblem({ EndpointSpec }: ServiceSpec, given: Labels): string | 
   return `label ${unused}: the service does not publish this port: ${portsText(ports)}`
 }
 
-function portsText(ports: NonNullable<NonNullable<ServiceSpec['EndpointSpec']>['Ports']>): string {
+function portsText(ports: readonly PortConfig[]): string {
   const numbers = ports.flatMap(({ PublishedPort, Protocol = 'tcp' }) =>
     PublishedPort ? [`${PublishedPort}/${Protocol}`] : [],
   )
@@ -62,7 +62,8 @@ function staticProblem(
   const isDnsrr = spec.EndpointSpec?.Mode === 'dnsrr'
   for (const { label, network: name, addresses } of staticAddresses(spec.Labels)) {
     const network = findOptional(view, 'network', name)
-    const isOn = targets.includes(name) || (network !== undefined && isNamed(targets, network))
+    const names = network ? [name, network.id, network.spec.Name ?? ''] : [name]
+    const isOn = names.some((one) => targets.includes(one))
     // Unchanged labels are checked too, because the update may have changed the endpoint mode to dnsrr.
     if (isOn && isDnsrr) {
       return `label ${label}: a service with endpoint mode dnsrr has no virtual address`
@@ -77,11 +78,4 @@ function staticProblem(
     if (problem) return `label ${label}: ${problem}`
   }
   return undefined
-}
-
-function isNamed(
-  targets: readonly string[],
-  network: { readonly id: string; readonly spec: { readonly Name?: string } },
-) {
-  return targets.includes(network.id) || targets.includes(network.spec.Name ?? '')
 }

@@ -2,11 +2,10 @@
 
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
+import { PREDEFINED_NETWORKS } from '../addresses/wanted-networks.ts'
 import { find, findOptional } from '../store/lookup.ts'
 import type { Change, StoreView } from '../store/types.ts'
-
-/** Networks that every engine has. Tasks can use them, but the store has no objects for them. */
-const PREDEFINED = new Set(['host', 'none', 'bridge'])
+import { unchanged } from '../store/unchanged.ts'
 
 /**
  * The spec with network names replaced by ids.
@@ -17,7 +16,7 @@ export function withNetworkIds(view: StoreView, spec: ServiceSpec): ServiceSpec 
   if (networks === undefined) return spec
   const Networks = networks.map((attachment): NetworkAttachmentConfig => {
     const target = attachment.Target ?? ''
-    if (PREDEFINED.has(target) && findOptional(view, 'network', target) === undefined) return attachment
+    if (PREDEFINED_NETWORKS.has(target) && findOptional(view, 'network', target) === undefined) return attachment
     const network = find(view, 'network', target)
     if (network.spec.Ingress) {
       throw invalidArgument(
@@ -38,10 +37,7 @@ export function referenceChecks(view: StoreView, spec: ServiceSpec): readonly Ch
   const container = spec.TaskTemplate?.ContainerSpec
   const networks = spec.TaskTemplate?.Networks ?? []
   return [
-    ...networks.flatMap(({ Target: id = '' }): readonly Change[] => {
-      const network = view.get('network', id)
-      return network ? [{ kind: 'check', objectKind: 'network', id, expectedVersion: network.meta.version }] : []
-    }),
+    ...networks.flatMap(({ Target = '' }) => view.get('network', Target) ?? []).map(unchanged),
     ...checksOf(
       view,
       'secret',
@@ -65,7 +61,7 @@ function checksOf(
   for (const [id, name] of references ?? []) {
     const object = view.get(kind, id)
     if (object === undefined || object.spec.Name !== name) missing.push(name)
-    else checks.set(id, { kind: 'check', objectKind: kind, id, expectedVersion: object.meta.version })
+    else checks.set(id, unchanged(object))
   }
   if (missing.length > 0) {
     throw invalidArgument(`${missing.length === 1 ? kind : `${kind}s`} not found: ${missing.join(', ')}`)

@@ -50,11 +50,7 @@ function validateRuntime(task: TaskSpec): void {
 function validateCredentialSpec(task: TaskSpec): void {
   const spec = task.ContainerSpec?.Privileges?.CredentialSpec
   if (spec === undefined) return
-  const given = [
-    ...(spec.Config ? ['"config"'] : []),
-    ...(spec.File ? ['"file"'] : []),
-    ...(spec.Registry ? ['"registry"'] : []),
-  ]
+  const given = (['Config', 'File', 'Registry'] as const).flatMap((key) => (spec[key] ? `"${key.toLowerCase()}"` : []))
   const prefix = 'invalid CredentialSpec: '
   if (given.length === 0) {
     throw refusal(`${prefix}must either provide "file", "registry", or "config" for credential spec`)
@@ -136,13 +132,7 @@ function validateSecretReferences(task: TaskSpec): void {
     if (!SecretID || !SecretName) throw invalidArgument('malformed secret reference')
     if (File === undefined) throw invalidArgument('malformed secret reference, no target provided')
     if (!File.Name) throw invalidArgument('malformed file secret reference, invalid target file name provided')
-    const other = targets.get(File.Name)
-    if (other !== undefined) {
-      throw invalidArgument(
-        `secret references '${other}' and '${SecretName}' have a conflicting target: '${File.Name}'`,
-      )
-    }
-    targets.set(File.Name, SecretName)
+    claimTarget(targets, 'secret', File.Name, SecretName)
   }
 }
 
@@ -155,19 +145,20 @@ function validateConfigReferences(task: TaskSpec): void {
     if (Runtime !== undefined) credentialsFound ||= ConfigID === credentials
     if (File === undefined) continue
     if (!File.Name) throw invalidArgument('malformed file config reference, invalid target file name provided')
-    const other = targets.get(File.Name)
-    if (other !== undefined) {
-      throw invalidArgument(
-        `config references '${other}' and '${ConfigName}' have a conflicting target: '${File.Name}'`,
-      )
-    }
-    targets.set(File.Name, ConfigName)
+    claimTarget(targets, 'config', File.Name, ConfigName)
   }
   if (credentials && !credentialsFound) {
     throw invalidArgument(
       `CredentialSpec references config '${credentials}', but that config isn't in config references with RuntimeTarget`,
     )
   }
+}
+
+function claimTarget(targets: Map<string, string>, kind: 'secret' | 'config', target: string, name: string): void {
+  const other = targets.get(target)
+  if (other !== undefined)
+    throw invalidArgument(`${kind} references '${other}' and '${name}' have a conflicting target: '${target}'`)
+  targets.set(target, name)
 }
 
 function validateContainer(container: ContainerSpec): void {
@@ -210,10 +201,8 @@ function validateEndpoint(spec: ServiceSpec): void {
     if (spec.EndpointSpec?.Mode === 'dnsrr' && port.PublishMode !== 'host') {
       throw invalidArgument("EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
     }
-    for (const [name, number] of [
-      ['TargetPort', port.TargetPort ?? 0],
-      ['PublishedPort', port.PublishedPort ?? 0],
-    ] as const) {
+    for (const name of ['TargetPort', 'PublishedPort'] as const) {
+      const number = port[name] ?? 0
       if (number > 65_535) throw invalidArgument(`EndpointSpec: ${name} ${number} is not a port number`)
     }
     if ((port.TargetPort ?? 0) === 0) throw invalidArgument('EndpointSpec: TargetPort must be provided')

@@ -43,7 +43,6 @@ function unpackObject(object: StoreObject): StoreObject {
   const data: unknown = object.spec.Data
   if (!(data instanceof Uint8Array)) return object
   const text = Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('base64')
-  if (object.kind === 'secret') return { ...object, spec: { ...object.spec, Data: text } }
   return { ...object, spec: { ...object.spec, Data: text } }
 }
 

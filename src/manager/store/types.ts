@@ -33,6 +33,11 @@ export type Transaction = readonly Change[]
 
 export const MAX_CHANGES_PER_ENTRY = 200
 
+/** The change that stores `object`, an edited copy of a stored object. It is refused if the stored object has changed since it was read. */
+export function updateTo(object: StoreObject): Change {
+  return { kind: 'update', object, expectedVersion: object.meta.version }
+}
+
 export function auditRecordOf(transaction: Transaction): Audit | undefined {
   const last = transaction.at(-1)
   return last?.kind === 'create' && last.object.kind === 'audit' ? last.object : undefined

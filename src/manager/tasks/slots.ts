@@ -53,6 +53,11 @@ export function isInvalidNode(node: Node | undefined): boolean {
   return !node || isDown(node) || node.spec.Availability === 'drain'
 }
 
+/** Whether the node is connected, and neither paused nor drained. */
+export function isReadyAndActive({ status, spec }: Node): boolean {
+  return status.state === 'ready' && (spec.Availability ?? 'active') === 'active'
+}
+
 export function isDown(node: Node | undefined): boolean {
   return !node || node.status.state === 'down'
 }

@@ -10,7 +10,7 @@ import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../api/volumes
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Binding } from '../scheduler/volume-placement.ts'
-import type { Change, StoreView } from '../store/types.ts'
+import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
@@ -46,7 +46,7 @@ export function newVolume(
 }
 
 export function updated(volume: Volume, change: Partial<VolumeRecord>): Change {
-  return { kind: 'update', object: { ...volume, ...change }, expectedVersion: volume.meta.version }
+  return updateTo({ ...volume, ...change })
 }
 
 export function removed({ id, meta }: Volume): Change {

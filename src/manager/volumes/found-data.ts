@@ -19,10 +19,8 @@ export function created(
   // A machine that has rejoined is a new node, so only its data's lineage can show that the data predates the restore.
   const isFromBefore = isUnheard(view, nodeId) || (lineage?.writers.length && lineage.history !== historyOf(view))
   const isUnexplained = historyOf(view) !== '' && isFromBefore && tasksMounting(view, nodeId, [spec.Name]).length === 0
-  return {
-    kind: 'create',
-    object: newVolume(id, { ...data, presence: 'present', ...(isUnexplained ? { isUnexplained: true } : {}) }),
-  }
+  const object = newVolume(id, { ...data, presence: 'present', ...(isUnexplained ? { isUnexplained: true } : {}) })
+  return { kind: 'create', object }
 }
 
 /**

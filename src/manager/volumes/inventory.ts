@@ -26,16 +26,8 @@ export function parseInventory(result: unknown): Inventory {
   }
 }
 
-function parseVolume({
-  name,
-  stamp,
-  storage,
-  labels,
-  isEmpty,
-  sizeBytes,
-  lineage,
-  busyBytes,
-}: FoundVolume): FoundVolume {
+function parseVolume(volume: FoundVolume): FoundVolume {
+  const { name, stamp, storage, labels, isEmpty, sizeBytes, lineage, busyBytes } = volume
   const texts = Object.entries(labels).filter(([, value]) => typeof value === 'string')
   return {
     name: String(name).slice(0, 1024),

@@ -5,17 +5,13 @@ import { LEVELS } from '../../api/feature-levels.ts'
 import { successorImage } from '../../api/images/next-image.ts'
 import type { Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
-import type { TransferJson } from '../../api/volumes/json.ts'
 import { contains, type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import type { Random } from '../../lib/random.ts'
-import { type Clock, formatTime } from '../../lib/time/clock.ts'
-import type { Links } from '../links/links.ts'
-import type { NodeCommands } from '../links/node-commands.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
-import type { Proposer, StoreView, Transaction } from '../store/types.ts'
+import type { Transaction } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isRunning } from '../tasks/slots.ts'
@@ -25,22 +21,12 @@ import { rivalsOf } from './lines.ts'
 import { abandonMove, completeMove, isFromCopy, withMove } from './moves.ts'
 import { failedCopy, type VolumeJob } from './next-step.ts'
 import type { Surveyor } from './surveyor.ts'
-import { Transfer } from './transfer.ts'
+import { Transfer, type TransferOptions } from './transfer.ts'
 import { nodeName } from './volume-texts.ts'
 import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './volume-users.ts'
 
-export interface JobContext {
-  readonly group: VolumeGroup
-  readonly view: StoreView
-  readonly proposer: Proposer
-  readonly commands: NodeCommands
-  readonly links: Links
+export interface JobContext extends Omit<LoopOptions, 'subscribe'>, Omit<TransferOptions, 'toNodeId' | 'history'> {
   readonly surveyor: Pick<Surveyor, 'survey'>
-  readonly onProgress: (transfer: TransferJson) => void
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
-  readonly signal: AbortSignal
 }
 
 const SOURCE_FAULTS: ReadonlySet<string> = new Set([

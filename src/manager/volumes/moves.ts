@@ -44,16 +44,11 @@ export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, con
   const hasSuccessor = view
     .tasksOfSlot(task.serviceId, task.slot)
     .some((other) => other.id !== task.id && isLive(other) && (nodeId === '' || other.nodeId === nodeId))
-  const [
-    {
-      spec: { Name },
-      move,
-    },
-  ] = group
+  const [{ spec, move }] = group
   const origin = {
     kind: 'volume',
     predecessorId: task.id,
-    detail: `the volume ${Name} ${move ? 'moves' : 'is on another node'}`,
+    detail: `the volume ${spec.Name} ${move ? 'moves' : 'is on another node'}`,
   } as const
   const successor = plan.create({
     slot: task.slot,

@@ -68,12 +68,8 @@ export function leftTo(
   const claims = view
     .volumesNamed(name)
     .flatMap(({ slots }) => slots.filter(({ service }) => !view.byName('service', service)))
-  for (const former of new Set(
-    claims
-      .sort(bySeniority)
-      .reverse()
-      .map(({ service }) => service),
-  )) {
+  const newestFirst = claims.sort(bySeniority).reverse()
+  for (const former of new Set(newestFirst.map(({ service }) => service))) {
     const all = view.volumesOfService(former).flatMap(({ slots }) => slots.filter(({ service }) => service === former))
     const order = [...new Set(all.sort(bySeniority).map((claim) => claim.slot))]
     const own = isPerSlot ? slot : order[Math.max(slot, 1) - 1]

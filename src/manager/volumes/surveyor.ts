@@ -10,15 +10,13 @@ import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import type { Log } from '../../lib/log.ts'
-import type { Random } from '../../lib/random.ts'
-import { type Clock, formatTime, sleep } from '../../lib/time/clock.ts'
+import { formatTime, sleep } from '../../lib/time/clock.ts'
 import type { NodeCommands } from '../links/node-commands.ts'
-import type { Subscribe } from '../loop/keyed-loop.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { updateNode } from '../store/node-writer.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
-import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import { bindVolumes } from './binding.ts'
 import { historyOf, isUnheard } from './history.ts'
@@ -26,14 +24,8 @@ import { parseInventory } from './inventory.ts'
 import { type Survey, surveyNode, unboundTasks } from './survey.ts'
 import { hasVolumeRecords, isImported, trackedMounts } from './volume-users.ts'
 
-export interface VolumeLoopOptions {
-  readonly view: StoreView
-  readonly subscribe: Subscribe
-  readonly proposer: Proposer
+export interface VolumeLoopOptions extends LoopOptions {
   readonly commands: NodeCommands
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
 }
 
 const EVERY_MS = 600_000

@@ -4,7 +4,7 @@ import { isEncrypted } from '../../api/object-facts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { newTask } from '../orchestrator/new-task.ts'
+import { type NewTask, newTask } from '../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersFor, refusalOf, withHome } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
@@ -89,11 +89,9 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   }
   const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
   for (const task of futureTasks(view, group)) {
+    const filters = filtersFor(task, (id) => isEncrypted(view.get('network', id)))
     const refusal = refusalOf(
-      withHome(
-        filtersFor(task, (id) => isEncrypted(view.get('network', id))),
-        () => hasData,
-      ),
+      withHome(filters, () => hasData),
       info,
     )
     if (refusal)
@@ -129,12 +127,14 @@ function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
     const slots = new Set(users.filter((user) => user.service === service).map(({ slot }) => slot))
     const live = [...slots].flatMap((slot) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)) ?? [])
     if (live.length > 0) return live.map((task) => ({ ...task, spec: service.spec.TaskTemplate ?? {} }))
-    return newTask(
-      service,
-      undefined,
-      { id: service.id, slot: 1, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } },
-      0,
-    )
+    const request: NewTask = {
+      id: service.id,
+      slot: 1,
+      nodeId: '',
+      desiredState: 'running',
+      origin: { kind: 'replica' },
+    }
+    return newTask(service, undefined, request, 0)
   })
 }
 

@@ -108,15 +108,11 @@ function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, 
  * replica is not running.
  */
 function takenFrom(view: StoreView, task: Task, mount: DataMount): readonly string[] {
+  if (!mount.writes) return []
   const isOthers = (volume: Volume): boolean =>
     mountSettings(view, task.serviceId, mount, volume).hasOneWriter &&
     volume.slots.some(({ service }) => service === task.serviceName)
-  return mount.writes
-    ? view
-        .volumesNamed(mount.name)
-        .filter(isOthers)
-        .map(({ nodeId }) => nodeId)
-    : []
+  return view.volumesNamed(mount.name).flatMap((volume) => (isOthers(volume) ? [volume.nodeId] : []))
 }
 
 function usableNodes(view: StoreView, volumes: readonly Volume[]): readonly string[] {

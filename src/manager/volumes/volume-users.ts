@@ -173,7 +173,8 @@ export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
  */
 export function lineageOf(volume: Volume): Lineage | undefined {
   const { lineage, stamp, spec } = volume
-  if (stamp === '' || lineage?.stamp === stamp) return stamp === '' ? undefined : lineage
+  if (stamp === '') return undefined
+  if (lineage?.stamp === stamp) return lineage
   if (!derived.has(volume)) derived.set(volume, firstLineage(spec.Labels[KEPT_LABEL] ?? spec.Name, stamp))
   return derived.get(volume)
 }
