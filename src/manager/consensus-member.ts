@@ -22,7 +22,7 @@ export interface ConsensusMemberOptions {
   readonly address: string
   /** This manager is already a member of the consensus. */
   readonly joined: boolean
-  /** addresses to try, the most likely leader first; read again before each attempt */
+  /** Returns the managers to ask, the most likely leader first. It is called again before each attempt. */
   readonly managers: () => readonly ManagerAddress[]
   /**
    * Sends one request to one manager.
@@ -40,8 +40,8 @@ export interface ConsensusMemberOptions {
 }
 
 /**
- * Refusals after which this manager tries again. Most are temporary, or come from a manager that has itself just been demoted. Retrying is
- * harmless even if this node really was demoted or removed: the node learns that through its worker session, and then stops this manager.
+ * The refusals after which this manager repeats its request. Most are temporary, or come from a manager that has just been demoted. If this
+ * node really was demoted or removed, its worker session tells it so, and the node stops this manager, which ends the retries.
  */
 const RETRIED_REFUSALS: ReadonlySet<string> = new Set([
   'NODE_FORBIDDEN',
@@ -146,7 +146,7 @@ export class ConsensusMember {
         // A leader handles the request itself: it may be the only manager, and cannot reach itself at an outdated stored address.
         if (what === 'refresh' && manager.isLeader)
           return await manager.refreshMember({ ...request, nodeId: manager.nodeId })
-        // If the only manager leads, it is already a member and has only lost its local record of the join.
+        // This manager leads and knows no other manager. So it is already a member, and has only lost its local record of the join.
         if (what === 'add' && !target && manager.isLeader)
           return await manager.addMember({ ...request, nodeId: manager.nodeId })
         if (target) {

@@ -27,7 +27,6 @@ import { ScheduleController } from './schedules/schedule-controller.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
-  /** the allocator to run; by default a new one is created */
   readonly allocator?: Allocator
   /** the controller that copies and moves volumes; undefined if there are no nodes to send its commands to */
   readonly volumeKeeper?: Controller

@@ -1,6 +1,5 @@
-// Protects a manager whose disk is nearly full: it refuses requests that make the store grow, hands leadership to a
-// manager with free space, and lets other managers stand for election first. The leader's own writes (statuses,
-// placements) continue.
+// Protects a manager whose disk is nearly full: it refuses requests that make the store grow, hands leadership to a manager with free
+// space, and lets other managers stand for election first. The leader's own writes, such as task statuses and placements, are not refused.
 
 import { bytesText } from '../api/disk-pressure.ts'
 import type { Node, Service } from '../api/objects.ts'
@@ -21,7 +20,7 @@ export type ManagerDisk =
       /** swarmd's data directory */
       readonly path: string
       readonly freeBytes: number
-      /** free space at which the disk is no longer low */
+      /** With this much free space, the disk no longer counts as nearly full. */
       readonly wantedBytes: number
       /** The disk is so full that even Raft's writes have recently had to wait for space, so this manager cannot lead. */
       readonly isStalled: boolean
@@ -31,7 +30,7 @@ export interface DiskGuardOptions {
   readonly nodeId: string
   readonly view: StoreView
   readonly raft: {
-    /** undefined if Raft does not run */
+    /** The state of this manager's Raft member; undefined if Raft does not run. */
     status(): RaftNodeStatus | undefined
     transferLeadership(to: string): Promise<void>
     setReluctant(isReluctant: boolean): void
@@ -48,18 +47,15 @@ const RETRY_MS = 3_000
  */
 const COMES_BACK_MS = 60_000
 /**
- * How long this manager keeps a leadership that has returned to it, before it hands over again. The time doubles with each return. Other
- * managers need a stable leader to report that their disks are full too.
+ * How long this manager keeps a leadership that has returned to it, before it hands over again. The time doubles with each return. Without
+ * this pause, no leader would last long enough to store the other managers' reports that their disks are full too.
  */
 const KEPT_MS = { least: 5_000, most: 60_000 } as const
 
 export class DiskGuard {
   readonly #options: DiskGuardOptions
   #disk: ManagerDisk = { kind: 'room' }
-  /**
-   * The last attempt to hand over the leadership failed. Until the next attempt, requests are refused instead of being
-   * sent to the next leader.
-   */
+  /** True if the last attempt to hand over the leadership has failed. Requests are then refused, and not sent on to a next leader. */
   #hasFailed = false
   #handedOverMs = Number.NEGATIVE_INFINITY
   #keptForMs = 0
@@ -167,8 +163,7 @@ export class DiskGuard {
   }
 }
 
-// Decides which changes make the store grow: a manager with a nearly full disk refuses them. Changes that remove, stop
-// or finish something are always accepted, because they free space.
+// Whether a manager with a nearly full disk must refuse the transaction. Changes that remove, stop or finish something always pass.
 
 export function makesStoreGrow(view: Pick<StoreView, 'get'>, transaction: Transaction): boolean {
   return transaction.some((change) => {

@@ -29,7 +29,7 @@ export class FailureCounts {
     return this.#byServiceId
   }
 
-  /** @param exists whether the store still has this service */
+  /** @param exists tells whether the store still has the service with this id */
   observe(events: readonly StoreEvent[], exists: (serviceId: string) => boolean): void {
     for (const { kind, objectKind, id, old, new: task } of events) {
       if (objectKind === 'service' && kind === 'remove') this.#byServiceId.delete(id)

@@ -94,7 +94,7 @@ export class Leadership {
     })
   }
 
-  /** Resolves when every loop has ended. */
+  /** Stops the leader's loops, and resolves when all have ended. */
   async end(): Promise<void> {
     this.#term = undefined
     this.#transitions = this.#transitions.then(async () => {

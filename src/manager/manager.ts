@@ -59,7 +59,10 @@ const CATCH_UP_POLL_MS = 20
  * memory.
  */
 const MAX_KEPT_ENTRIES = 1_000_000
-/** The election timeout grows with the cluster: garbage collection can take a second, and an election costs a handshake per worker. */
+/**
+ * For each this many nodes, the election timeout grows by its base value. In a large cluster, garbage collection can pause the leader for a
+ * second, and a needless election costs a TLS handshake per worker.
+ */
 const NODES_PER_ELECTION_TIMEOUT = 1_000
 /** A learner that is at most this many entries behind counts as caught up. */
 const CATCH_UP_ENTRIES = 100
@@ -75,13 +78,13 @@ export interface ManagerOptions {
   readonly transport: RaftNodeOptions<readonly TransactionResult[]>['transport']
   /** overrides the snapshot settings in the cluster's spec */
   readonly raftConfig?: RaftNodeOptions<readonly TransactionResult[]>['config']
-  /** used while this manager leads; undefined: this manager has no secret drivers */
+  /** The plugins from which the leader gets the values of external secrets. */
   readonly secretDrivers?: SecretDrivers | undefined
-  /** used while this manager leads; undefined: this manager has no ACME client */
+  /** The client with which the leader orders certificates. Without it, none are ordered. */
   readonly acme?: AcmeClient
-  /** used while this manager leads; undefined: this manager sends no notifications */
+  /** Delivers the leader's notifications. Without it, none are sent. */
   readonly send?: Sender
-  /** used while this manager leads; undefined: nodes get no images from other nodes */
+  /** Lets the leader copy an image from one node to another. Without it, nodes get no images from other nodes. */
   readonly copyImage?: ImageCopier
   /** the number of nodes up to which a cluster counts as small (default: SMALL_UP_TO); the simulator lowers it */
   readonly smallUpTo?: number
@@ -90,7 +93,7 @@ export interface ManagerOptions {
   readonly log: Log
 }
 
-/** What a manager reports about itself. */
+/** What a manager tells the leader about itself when it joins the consensus group or reconnects. */
 export interface MemberRequest {
   readonly nodeId: string
   readonly raftId: string
@@ -130,7 +133,6 @@ async function repeatable(change: () => Promise<void>): Promise<void> {
   }
 }
 
-/** The node id in a member's Raft id. */
 export function nodeOfRaftId(raftId: string): string {
   return raftId.slice(0, raftId.indexOf('-'))
 }
@@ -281,8 +283,8 @@ export class Manager {
   }
 
   /**
-   * Whether this manager may refuse the node's connection. A follower may do so only if its state is up to date. It never refuses the
-   * leader, because only the leader can update that state.
+   * Whether this manager may refuse the node's connection. A follower may do so only if its copy of the store is up to date. It never
+   * refuses the leader, because the leader sends the updates of that copy.
    */
   mayJudge(nodeId?: string): boolean {
     if (this.isLeader) return true
@@ -301,7 +303,6 @@ export class Manager {
     return authorizeNode(this.store, peer, access, isSure && this.mayJudge(nodeId))
   }
 
-  /** Address of the leader, if this manager knows it. */
   leader(): ManagerAddress | undefined {
     if (this.isLeader) return { nodeId: this.nodeId, address: this.#options.address }
     const { leader, leaderAddress } = this.status() ?? {}
@@ -309,7 +310,7 @@ export class Manager {
     return { nodeId: nodeOfRaftId(leader), address: leaderAddress }
   }
 
-  /** The control port of a manager; undefined for any other node. */
+  /** The address (host:port) of a manager's control port; undefined if the node is not a manager. */
   addressOf(nodeId: string): string | undefined {
     const leader = this.leader()
     return leader?.nodeId === nodeId ? leader.address : this.store.get('node', nodeId)?.manager?.address
@@ -494,8 +495,8 @@ export class Manager {
   }
 
   /**
-   * On the leader: removes a node that leaves the cluster from the consensus group. Its record stays, with the role of
-   * a worker.
+   * On the leader: removes a node that leaves the cluster from the consensus group. The node's record stays in the store, with the role
+   * `worker`.
    */
   releaseMember(member: Pick<MemberRequest, 'nodeId' | 'raftId'>): Promise<void> {
     return repeatable(() => this.#releaseMember(member))

@@ -4,7 +4,7 @@ import { Histogram } from '../lib/collections/histogram.ts'
 import { parseTime } from '../lib/time/clock.ts'
 import type { StoreEvent } from './store/types.ts'
 
-/** The buckets reach up to five minutes, because starting a container can take long. */
+/** The histogram's buckets reach up to five minutes, because starting a container can take that long. */
 const BUCKETS_MS: readonly number[] = [25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000, 300_000]
 
 export class SchedulingDelay {

@@ -10,7 +10,10 @@ import type { Clock, Timer } from '../lib/time/clock.ts'
  */
 export type Standing = 'leads' | 'busy' | 'follows' | 'undecided'
 
-/** Longest wait for an election. It may never end on this side of a partition, so workers then try other managers. */
+/**
+ * How long a connecting worker waits for the end of an election. In a minority partition no leader is elected, so the worker is then
+ * rejected and tries other managers.
+ */
 const ELECTION_MS = 1_000
 const LOOK_MS = 5
 const WORKERS_PER_TURN = { least: 8, most: 64 } as const
@@ -42,7 +45,10 @@ export class SessionGate {
     this.#electionEndsMs = this.#clock.nowMs() + ELECTION_MS
   }
 
-  /** Calls `decided` once, in the order of arrival, and never in this turn of the event loop. */
+  /**
+   * Asks whether a connecting worker is admitted. Calls `decided` once, in the order of the requests, and never in this turn of the event
+   * loop.
+   */
   ask(decided: Decided): void {
     this.#waiting.push(decided)
     this.#decideAfter(0)

@@ -1,5 +1,6 @@
-// Idle connections that workers keep with each follower. A new leader sends a call on each connection, and the worker then opens its
-// session on it. So workers need not search for the leader, and the leader avoids a TLS handshake with all workers at once.
+// Idle connections that workers keep with each follower. A follower that becomes the leader sends a message (a "call") on each connection,
+// and the worker then opens its session on that connection. So workers need not search for the leader, and the leader avoids a TLS
+// handshake with all workers at once.
 
 import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
 import { isFenced } from '../api/object-facts.ts'
@@ -10,7 +11,7 @@ import type { StoreView } from './store/types.ts'
 
 export interface StandbysOptions {
   readonly view: Pick<StoreView, 'tasksOfNode'>
-  /** Limits the rate of calls. The same gate admits the workers that open a new connection. */
+  /** Limits the rate at which workers are told to open their session. The same gate admits the workers that open a new connection. */
   readonly gate: Gate
   /** Takes over the connection, whose first message has arrived. */
   readonly acceptSession: (connection: Connection, first: Uint8Array) => void
@@ -18,7 +19,7 @@ export interface StandbysOptions {
 
 export class Standbys {
   readonly #options: StandbysOptions
-  /** by node */
+  /** the standby connections, by node id */
   readonly #connections = new Map<string, Connection>()
   /** Each connection is called only once: a second call could arrive after the worker has opened its session on it. */
   readonly #called = new WeakSet<Connection>()
@@ -57,7 +58,7 @@ export class Standbys {
     for (const connection of others) this.#call(connection)
   }
 
-  /** Call this when the trusted roots have changed: a later session must not rely on the old check of a certificate. */
+  /** Call this when the trusted roots have changed: these connections were verified with the old roots, so no session may use them. */
   closeAll(): void {
     for (const connection of this.#connections.values()) connection.close(1000, 'the root certificates have changed')
     this.#connections.clear()

@@ -1,6 +1,5 @@
-// The addresses of one network, with their holders. The search for a free address continues after the last allocated
-// one, so that a released address is reused as late as possible. The pool is only an index: the store decides who has
-// an address.
+// The addresses of one network, with their holders. The search for a free address continues after the last allocated one, so that a
+// released address is reused as late as possible. The pool only mirrors the store, which has the last word on who holds an address.
 
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import { blockBits, blockOf } from '../../lib/ip/address-block.ts'
@@ -17,7 +16,10 @@ import {
 /** At most this many addresses of one subnet are used. */
 const MAX_ADDRESSES = 2n ** 20n
 
-/** Where in the subnet to search. In an ingress network, each node has its own block, and services share block 0. */
+/**
+ * The part of a subnet in which to search for a free address. In an ingress network, each node has its own block, and services share block
+ * 0.
+ */
 export type Region = { readonly kind: 'any' } | { readonly kind: 'block'; readonly number: number }
 
 export const ANYWHERE: Region = { kind: 'any' }
@@ -96,7 +98,7 @@ class Segment {
   }
 
   /**
-   * Moves the start of the next search behind this address, unless `follow` was already called with a later `createdAt`.
+   * Makes the next search for a free address begin after this one, unless `follow` was already called with a later `createdAt`.
    * @param createdAt when the task or service that got the address was created
    */
   follow(value: bigint, createdAt: string): void {
@@ -185,7 +187,7 @@ export class AddressPool {
     found?.segment.follow(found.address.value, createdAt)
   }
 
-  /** False if `holder` did not have the address. */
+  /** Releases the address. Returns false if `holder` did not have it. */
   free(address: string, holder: string): boolean {
     const found = this.#find(address)
     return found?.segment.free(found.address.value, holder) ?? false
@@ -205,7 +207,7 @@ export class AddressPool {
       .join(', ')
   }
 
-  /** The use of each subnet in numbers. For an ingress network, these are the numbers of its fullest block. */
+  /** How many addresses of each subnet are in use. For an ingress network, these are the numbers of its fullest block. */
   *use(): Iterable<AddressUse> {
     for (const { subnet, segments } of this.#pools) {
       const fullest = [...segments.values()].reduce<Segment | undefined>(

@@ -1,5 +1,5 @@
-// Decides whether a new task must wait for the allocator. Tasks of a service without networks and ports skip it and
-// start as PENDING, which saves a write for each task.
+// Decides whether a new task must wait for the allocator. Tasks of a service without networks and ports need no allocation and start as
+// PENDING, which saves a write for each task.
 
 import type { Service } from '../../api/objects.ts'
 

@@ -21,8 +21,8 @@ export interface IngressNetworkOptions {
 }
 
 /**
- * Creates the network's object, named `ingress` as in Swarm. Its subnet overlaps with no route, unless the user has
- * chosen the subnet.
+ * Creates the network's object, named `ingress` as in Swarm. Unless the user has chosen a subnet, it gets one that avoids the host's IP
+ * routes.
  * @throws {CodedError} INVALID_ARGUMENT if the user's subnet overlaps with a route
  */
 export function ingressNetwork({ cluster, id, wallMs, routes = [] }: IngressNetworkOptions): Network {

@@ -12,16 +12,15 @@ export const MAX_INGRESS_NODE_NUMBER = 4094
 /** The data plane stores the node number in 13 bits of a conntrack zone. */
 const MAX_NODE_NUMBER = 8190
 
-/** The highest number in a cluster with this spec: each node needs an address in the second half of the node subnet. */
+/** The highest node number that a cluster with this spec allows: each node needs an address in the second half of the node subnet. */
 export function maxNodeNumber(spec: SwarmSpec | undefined): number {
   const subnet = parseCidr(nodeRangesOf(spec).subnet)
   return subnet ? Math.min(MAX_NODE_NUMBER, Number(addressCount(subnet)) / 2 - 2) : MAX_INGRESS_NODE_NUMBER
 }
 
 /**
- * A free number for a new node; undefined if the cluster is full. If another node gets the number first,
- * the store refuses the new node.
- * @param inFlight numbers in unanswered proposals
+ * A free number for a new node; undefined if the cluster is full. If another node gets the number first, the store refuses the new node.
+ * @param inFlight the node numbers that unanswered proposals have already taken
  */
 export function nextNodeNumber(
   view: Pick<StoreView, 'list' | 'cluster'>,

@@ -21,7 +21,6 @@ import { maxNodeNumber } from './node-number.ts'
 import { parseRoute, reportedRoutes } from './reported-routes.ts'
 import { uniqueLocalPool } from './subnets.ts'
 
-/** A setting whose value is a subnet. */
 interface SubnetSetting {
   readonly field: keyof NodeRanges
   readonly label: string
@@ -29,7 +28,10 @@ interface SubnetSetting {
   readonly others: readonly string[]
   readonly excludesNetworks: boolean
   readonly collides: (subnet: string, other: Cidr) => boolean
-  /** Whether the range is used between nodes. If so, an older node that cannot change the range would lose its connections. */
+  /**
+   * Whether packets between nodes carry addresses of this range. If so, a change of the range disconnects nodes whose swarmd is too old to
+   * follow it.
+   */
   readonly leavesNode: boolean
 }
 

@@ -13,7 +13,7 @@ export function checkIngress(view: StoreView, spec: ServiceSpec): void {
 }
 
 /**
- * @param serviceId the updated service, which may keep its ports
+ * @param serviceId the service that is being updated; its own ports are no conflict
  * @throws {CodedError} INVALID_ARGUMENT (`port '80' is already in use by service …`)
  */
 export function checkPorts(view: StoreView, spec: ServiceSpec, serviceId?: string): void {

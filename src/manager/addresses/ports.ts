@@ -5,7 +5,7 @@ import type { Service } from '../../api/objects.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 
-/** First port for services that do not ask for a specific one. */
+/** The range from which a service gets a published port if it asks for no specific one. */
 export const DYNAMIC_FIRST = 30_000
 export const DYNAMIC_LAST = 32_767
 

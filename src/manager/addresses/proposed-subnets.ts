@@ -11,7 +11,7 @@ const OF_STORE = new WeakMap<StoreView, ProposedSubnets>()
 export class ProposedSubnets {
   readonly #tree = new CidrTree<Network>()
 
-  /** All requests on one manager share one instance. */
+  /** Returns the store's instance, which all requests on this manager share. */
   static of(store: StoreView): ProposedSubnets {
     const proposed = OF_STORE.get(store) ?? new ProposedSubnets()
     OF_STORE.set(store, proposed)
@@ -22,7 +22,7 @@ export class ProposedSubnets {
     return this.#tree
   }
 
-  /** @returns the function to call when the proposal is answered */
+  /** Reserves the network's subnets. Call the returned function to release them when the proposal is answered. */
   hold(network: Network): () => void {
     const subnets = subnetsOf(network)
     for (const cidr of subnets) this.#tree.add(cidr, network)

@@ -11,7 +11,7 @@ import type { StoreView } from '../store/types.ts'
 
 export interface ReportedRoute {
   readonly cidr: Cidr
-  /** a node that reports the route */
+  /** one of the nodes that report the route */
   readonly node: Node
 }
 
@@ -27,7 +27,7 @@ export function parseRoute(text: string): Cidr | undefined {
   return cidr && cidr.prefix > EVERYWHERE_PREFIX ? cidr : undefined
 }
 
-/** A cache. The list can be its key, because the store returns the same array until a node changes. */
+/** Caches the result of `reportedRoutes` under the store's list of nodes, which stays the same array until a node changes. */
 const OF_NODES = new WeakMap<readonly Node[], ReadonlyCidrTree<ReportedRoute>>()
 
 /** All routes that nodes report, without duplicates. */

@@ -32,8 +32,8 @@ export function hasRequested(service: Service, network: Network | undefined): bo
 }
 
 /**
- * The current addresses that a service keeps: those that it asks for, and those of address families for which it asks
- * for no specific address.
+ * Of the addresses that a service has (`held`), those that it keeps: the requested ones, and those of a family (IPv4, IPv6) in which it
+ * requests none.
  */
 export function addressesThatStay(held: readonly string[], requested: readonly string[]): readonly string[] {
   const families = new Set(requested.map(familyOf))

@@ -50,7 +50,7 @@ const NONE: Taken = new CidrTree()
 
 /**
  * Allocates a VXLAN id and the requested subnets with their gateways. If the user has not requested a subnet, one is chosen automatically.
- * @param id the id of the network; the view must not contain subnets for it yet
+ * @param id the id of the network, which must not have subnets in `view` yet
  */
 export function allocateNetwork(
   view: StoreView,
@@ -205,8 +205,8 @@ export function uniqueLocalPool(view: Pick<StoreView, 'cluster'>): Cidr | undefi
 }
 
 /**
- * Nodes may still have kernel entries for a removed network. To keep its packets out of new networks, the VXLAN id is
- * derived from the network's id, which is never reused.
+ * Chooses the network's VXLAN id, unless the user has. Nodes may still have kernel entries for a removed network, whose packets must not
+ * reach a new one. So the VXLAN id is derived from the network's id, which is never reused.
  */
 function withVni(
   view: StoreView,

@@ -38,7 +38,7 @@ function wanted(
   return all.filter((one, at) => all.findIndex((other) => other.networkId === one.networkId) === at)
 }
 
-/** networks on which the service has a virtual address */
+/** The ids of the networks on which the service needs a virtual address. */
 export function networksWithVip(view: StoreView, { spec }: Pick<Service, 'spec'>): readonly string[] {
   if (spec.EndpointSpec?.Mode === 'dnsrr') return []
   const networks = spec.TaskTemplate?.Networks ?? []

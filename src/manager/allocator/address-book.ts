@@ -47,8 +47,8 @@ export class AddressBook {
   readonly #reserved = new Map<string, Reservation[]>();
 
   /**
-   * Builds the book again from the store, and yields undefined where the caller may pause. The caller must pass events that occur during a
-   * pause to `observe`.
+   * Rebuilds the address book from the store, and yields undefined where the caller may pause. The caller must pass events that occur
+   * during a pause to `observe`.
    */
   *build(view: StoreView): Iterable<undefined> {
     this.#pools.clear()
@@ -134,12 +134,12 @@ export class AddressBook {
     return freed
   }
 
-  /** The address use of all networks from which an address was ever requested. */
+  /** How many addresses are in use in each subnet of the networks from which an address was ever requested. */
   *use(): Iterable<AddressUse & { readonly networkId: string }> {
     for (const [networkId, pool] of this.#pools) for (const use of pool.use()) yield { networkId, ...use }
   }
 
-  /** The address use of a network as text for users. */
+  /** Tells users how many addresses of the network are in use. */
   describe(view: StoreView, networkId: string, region: Region): string {
     return this.#pool(view, networkId)?.describe(region) ?? ''
   }

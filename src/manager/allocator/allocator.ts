@@ -1,11 +1,11 @@
 // Allocates published ports and virtual addresses for services, and addresses for tasks, which then go from NEW to PENDING. If something
 // cannot be allocated, the service and its tasks show the reason, and the allocator tries again when a port or address becomes free.
 //
-// Most tasks skip that step, because the orchestrator asks for their addresses before it creates them (`withAddresses`).
+// Most tasks are never NEW, because the orchestrator asks for their addresses before it creates them (`withAddresses`).
 //
 // In the ingress network, each node has its own block of addresses. So a task gets its address there only after the scheduler has chosen a
-// node, and before the task is sent to that node. The same holds in all networks for a task that had to wait for a node, because the
-// scheduler releases its addresses meanwhile.
+// node, and before the task is sent to that node. A task that had to wait for a node gets all its addresses that late, because the
+// scheduler releases them during the wait.
 
 import { awaitsAddresses, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
@@ -50,11 +50,11 @@ type Attached = { readonly attachments: readonly Attachment[] } | { readonly pro
 export class Allocator implements Controller {
   readonly name = ALLOCATOR
   readonly #addresses = new AddressBook()
-  /** ports in unanswered proposals, by service */
+  /** For each service id, the published ports that the service gets in an unanswered proposal. */
   readonly #proposed = new Map<string, readonly string[]>()
-  /** services that wait for a port or address that another service has */
+  /** The ids of the services that wait for a port or address that another service has. */
   readonly #blocked = new Set<string>()
-  /** services that wait for a free address, by network */
+  /** For each network id, the ids of the services that wait for a free address in that network. */
   readonly #starved = new Map<string, Set<string>>()
   #hasReadStore = false;
 
@@ -309,8 +309,7 @@ function attachmentKey(taskId: string): string {
 }
 
 /**
- * Where in the network to look for the task's address. undefined if the address depends on the task's node and there is
- * no node yet.
+ * The part of the network from which the task gets its address; undefined if that depends on the task's node and the task has no node yet.
  */
 function regionOf(view: StoreView, networkId: string, task: Task): Region | undefined {
   if (!view.get('network', networkId)?.spec.Ingress) return ANYWHERE

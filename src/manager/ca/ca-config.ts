@@ -1,5 +1,5 @@
-// Decides what a change of the cluster's CA configuration does to the cluster's root certificate: nothing, another way
-// to sign, or the start of a root rotation. Rules and error texts are Swarm's.
+// Decides what a change of the cluster's CA configuration does to the cluster's root certificate: nothing, a switch between the cluster's
+// own key and an external CA, or the start of a root rotation. Rules and error texts are Swarm's.
 
 import type { Cluster, RootCa } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'

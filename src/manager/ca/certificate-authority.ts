@@ -21,10 +21,11 @@ import { certLifeMs, newNode } from './create-cluster.ts'
 import { type ExternalSigner, externalUrls } from './external-ca.ts'
 import type { IssueReply, IssueRequest, RootReply } from './issue-request.ts'
 
-/** What the connection shows about the caller. */
+/** What the TLS connection says about the node that asks for a certificate. */
 export interface IssueClient {
   /**
-   * undefined if the caller has no certificate. A caller with an expired certificate can only renew that certificate.
+   * The identity in the caller's certificate; undefined if it has none. A caller with an expired certificate can only renew that
+   * certificate.
    */
   readonly identity: (PeerIdentity & { readonly expired?: true }) | undefined
   /** IP address */
@@ -170,8 +171,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * If an external CA is configured for the root that signs now, only that CA signs. If it fails, the node gets no
-   * certificate, even if this manager has the root's key.
+   * Signs the node's certificate. If an external CA is configured for the signing root, only that CA signs. If that CA fails, the node gets
+   * no certificate, even if this manager has the root's key.
    */
   async #sign(cluster: Cluster, node: Node, csr: string, publicKey: Buffer): Promise<string> {
     const { rootCa } = cluster

@@ -22,7 +22,7 @@ export interface CreateClusterOptions {
   readonly featureLevel: number
   readonly spec?: SwarmSpec
   readonly defaultAddressPools?: readonly string[]
-  /** 0 means the default, as in Docker's request */
+  /** The prefix length of automatically chosen subnets; 0 means the default, as in Docker's request. */
   readonly subnetSize?: number
   readonly dataPathPort?: number
 }
@@ -77,7 +77,7 @@ export function newNode(options: {
   }
 }
 
-/** Node 1 of a new cluster, with its certificate. */
+/** The first node of a new cluster, with its certificate. */
 export function createFirstNode(options: {
   readonly cluster: Cluster
   readonly requestPem: string

@@ -34,7 +34,7 @@ export function externalUrls(spec: SwarmSpec, certPem: string, currentPem: strin
 
 export interface Root {
   readonly certPem: string
-  /** empty if an external CA has the key */
+  /** The root's private key; empty if an external CA has it. */
   readonly keyPem: string
 }
 

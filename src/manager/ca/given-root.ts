@@ -15,7 +15,7 @@ export function normalizedPem(pem: string): string {
 }
 
 /**
- * @param keyPem empty if an external CA has the key
+ * @param keyPem the root's private key; empty if an external CA has it
  * @returns the normalized certificate
  * @throws {CodedError} INVALID_ARGUMENT
  */

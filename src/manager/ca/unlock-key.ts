@@ -16,7 +16,7 @@ export function showUnlockKey(stored: string): string {
   return stored === '' ? '' : `${PREFIX}${stored.replace(/=+$/, '')}`
 }
 
-/** undefined if autolock is off */
+/** Decodes the stored unlock key; undefined if autolock is off. */
 export function unlockKeyBytes(stored: string | undefined): Uint8Array | undefined {
   return stored ? Buffer.from(stored, 'base64') : undefined
 }

@@ -11,7 +11,7 @@ export interface Timing {
   readonly zone: string
 }
 
-/** How far ahead to search. The rarest date, a fifth Monday in February, recurs within 40 years. */
+/** How far ahead to search for a due time. The rarest date that a schedule can name, a fifth Monday in February, recurs within 40 years. */
 const HORIZON_MS = 41 * 366 * 86_400_000
 const LONGEST_CHANGE_MS = 3 * 3_600_000
 /** Schedules are validated from this fixed date (2026-01-01), so that the result does not depend on the current day. */
@@ -34,7 +34,8 @@ export function timingProblem(timing: Timing): string | undefined {
 }
 
 /**
- * The first due time after `afterMs`, a whole second. Intervals count from 1970, so that no deployment moves them.
+ * The first due time after `afterMs`; always a whole second. Intervals (`@every`) count from 1970, so that a deployment does not shift
+ * their due times.
  * @throws {Error} if a field is invalid; see `timingProblem`
  */
 export function nextDueMs({ expression, zone }: Timing, afterMs: number): number | undefined {
@@ -101,7 +102,7 @@ function plainStar(field: string): string {
 }
 
 function calendarOf(pattern: string): Cron {
-  // Without a function to call, a Cron sets no timer. `sloppyRanges` allows `5/10`, as swarm-cronjob does.
+  // This `Cron` only computes times: it sets no timer, because it gets no callback. `sloppyRanges` allows `5/10`, as swarm-cronjob does.
   const calendar = calendars.get(pattern) ?? new Cron(pattern, { utcOffset: 0, mode: '6-part', sloppyRanges: true })
   if (calendars.size >= MAX_CACHED) calendars.clear()
   calendars.set(pattern, calendar)

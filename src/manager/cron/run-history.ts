@@ -1,4 +1,4 @@
-// The changes of a service that start, end and record runs. Pure.
+// Starts, ends and records the runs of a job: each function returns the changed service. Pure.
 
 import type { JobRun, JobRuns, RunOutcome } from '../../api/cron/records.ts'
 import { LIMITS } from '../../api/limits.ts'
@@ -10,7 +10,7 @@ export type RunEnd = Pick<JobRun, 'exitCode' | 'reason'> & { readonly outcome: R
 
 const NO_RUNS: JobRuns = { history: [], totals: {} }
 
-/** The run's record and the new iteration are stored in one change, so a new leader never sees one without the other. */
+/** Starts a run. Its record and the job's new iteration are stored in one change, so a new leader never sees one without the other. */
 export function withStartedRun(
   service: Service,
   cause: Pick<JobRun, 'dueMs' | 'user' | 'requestId'>,
@@ -34,7 +34,10 @@ export function withEndedRun(service: Service, end: RunEnd, nowMs: number): Serv
   }
 }
 
-/** Records due times at which no run starts. Consecutive ones share an entry, so that they do not push runs out of the history. */
+/**
+ * Records due times at which no run starts. Consecutive due times with the same outcome and reason share one history entry, so that they do
+ * not push runs out of the history.
+ */
 export function withoutRun(
   service: Service,
   entry: { readonly outcome: 'missed' | 'skipped'; readonly dueMs: number; readonly reason: string },

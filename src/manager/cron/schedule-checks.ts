@@ -37,7 +37,7 @@ export function scheduleProblem(view: StoreView, spec: ServiceSpec): string | un
   return problem && `label ${own === undefined ? CRONJOB_SCHEDULE_LABEL : LABEL}: ${problem}`
 }
 
-/** An update does not repeat the warnings that applied to the spec `before`. */
+/** The warnings about the spec's schedule, except those that already applied to the previous spec, `before`. */
 export function scheduleWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const said = before ? warningsOf(view, before) : []
   return warningsOf(view, spec).filter((warning) => !said.includes(warning))

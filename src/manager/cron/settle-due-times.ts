@@ -9,18 +9,21 @@ import type { Schedule } from './schedule-of.ts'
 
 export interface Moment {
   readonly nowMs: number
-  /** a task of an earlier run may still be running */
+  /** True if a task of an earlier run may still be running. */
   readonly isBusy: boolean
 }
 
 /** A run that starts more than this after its due time counts as a catch-up. An election takes much less time. */
 const PUNCTUAL_MS = 60_000
-/** If the clock is this far behind the last handled due time, assume that it was corrected and follow it, as cronie does. */
+/**
+ * If the clock is this far behind the last handled due time, it was probably corrected. Due times then count from the new time, as in
+ * cronie.
+ */
 const CORRECTION_MS = 3 * 3_600_000
 /** Limit for counting missed due times, because counting iterates over them. */
 const MAX_COUNTED = 1_000
 
-/** @returns `service` itself if nothing changes */
+/** Returns the service after its passed due times were handled; the same object if nothing changes. */
 export function settleDueTimes(service: Service, schedule: Schedule, moment: Moment): Service {
   const settled = withPassedTimes(service, schedule, moment)
   const dueMs = settled.schedule?.waitingMs
@@ -35,7 +38,7 @@ export function withState(service: Service, change: Partial<ScheduleState>): Ser
   return { ...service, schedule: { key: '', settledMs: 0, ...service.schedule, ...change } }
 }
 
-/** Records the due time that waits, if there is one, as skipped. */
+/** If a due run is waiting for the end of the previous run, records it as skipped. */
 export function withoutWaiting(service: Service, reason: string): Service {
   const dueMs = service.schedule?.waitingMs
   if (dueMs === undefined) return service

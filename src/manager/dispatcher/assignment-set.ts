@@ -25,11 +25,11 @@ interface DependencyKey {
   readonly id: string
 }
 
-/** An object that tasks of the node need. */
+/** A secret, config, network or registry login that tasks of the node need. */
 interface Dependency {
   readonly key: DependencyKey
   users: number
-  /** digest of the version that the node has; 0 if it has none */
+  /** The digest of the object's version that was sent to the node; 0 if none was sent. */
   digest: number
 }
 
@@ -195,7 +195,10 @@ export class AssignmentSet {
     return { set, removed }
   }
 
-  /** The digest of everything sent to the node. It includes the history id, because versions are not comparable across a restore. */
+  /**
+   * The digest of all objects that were sent to the node. It includes the id of the cluster's history, because a restore reuses version
+   * numbers.
+   */
   digest(view: StoreView): number {
     return withMember(this.#sum, digestOf(view.cluster()?.history?.id ?? ''))
   }
@@ -237,8 +240,9 @@ export class SentDigests {
   #sent: ReadonlyMap<string, number> = new Map()
 
   /**
-   * Call this before sending a worker all its assignments. Returns the sections that the worker already has, which can be left out. If any
-   * task status differs, the worker gets its objects again, so that it can compare each status with its own.
+   * Call this before sending a worker all its assignments. Returns the sections (parts of the assignments with a digest of their own) that
+   * the worker already has, which can be left out. If any task status differs, the worker gets its objects again, so that it can compare
+   * each status with its own.
    * @param holdings what the worker says it has; if undefined, it gets everything
    * @param statuses the `statusDigest` of the node's tasks in the store
    */

@@ -7,7 +7,10 @@ import { expanded, type RecordRow, shortened } from '../../api/record-rows.ts'
 import { digestOf, type UpdateSummary } from '../../api/resumption.ts'
 import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
 
-/** An encoded value as a string with one character per byte. A small buffer would need twice the memory and be slower to allocate. */
+/**
+ * An encoded value as a string with one character per byte. A `Buffer` of this small size would need twice the memory and be slower to
+ * allocate.
+ */
 export type Item = string
 
 export interface AssignmentsFrame {

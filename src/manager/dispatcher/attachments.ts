@@ -29,7 +29,7 @@ export class Attachments {
     this.#options = options
   }
 
-  /** Never throws: the answer contains the error. */
+  /** Attaches a container to a network. Never throws: an error is returned in the answer. */
   async attach(nodeId: string, request: AttachmentRequest): Promise<AttachmentAnswer> {
     try {
       return await (request.renames === undefined
@@ -40,7 +40,7 @@ export class Attachments {
     }
   }
 
-  /** Succeeds also if the attachment does not exist. Never throws: the answer contains the error. */
+  /** Removes the attachment, and succeeds also if it does not exist. Never throws: an error is returned in the answer. */
   async detach(nodeId: string, attachmentId: string): Promise<AttachmentAnswer> {
     try {
       await this.#detach(nodeId, attachmentId)

@@ -19,9 +19,11 @@ interface Reading {
   readonly atMs: number
 }
 
-/** A delayed message looks like a clock that is behind. So a difference counts only if it stays the same for a while. */
+/**
+ * A delayed message looks like a clock that is behind. So a clock difference counts only if it varies by at most `withinMs` during `forMs`.
+ */
 const STEADY = { forMs: 3_000, withinMs: 2_000 } as const
-/** A node's clock difference is forgotten after this much silence, because its clock may have changed. */
+/** If a node has sent nothing for this long, its clock difference is forgotten, because the clock may have been set since. */
 const FORGET_MS = 60_000
 
 export class ClockWatch {
@@ -60,7 +62,7 @@ export class ClockWatch {
     }
   }
 
-  /** Call this regularly. */
+  /** Call this regularly: forgets the clock differences of nodes that have been silent for FORGET_MS. */
   look(): void {
     if (this.#clock.nowMs() - this.#sweptMs < FORGET_MS) return
     for (const nodeId of this.#readings.keys()) if (!this.#heard.has(nodeId)) this.#readings.delete(nodeId)

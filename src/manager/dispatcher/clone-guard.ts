@@ -45,8 +45,8 @@ interface Waiting {
 }
 
 /**
- * How long the leader waits for the answers to a `roll-call`. This delays the session of a node that has changed its address. It must be
- * shorter than the time for which a worker waits for its `welcome`, which is twice as long.
+ * How long the leader waits for the answers to a `roll-call`. This delays the session of a node that has changed its address. The worker
+ * must not give up meanwhile: it waits twice as long for its `welcome`.
  */
 const ANSWER_MS = 1_500
 const GONE_AFTER_MS = 3 * CLONE_REPORT_MS
@@ -95,8 +95,8 @@ export class CloneGuard {
     if (holder?.runId !== undefined && holder.runId !== runId) this.#call(applicant, holder)
     else if (holder || !hasMoved || node.status.state === 'down') this.#admit(applicant)
     else if (node.clone?.address === address) this.#refuse(applicant)
-    // After an election, the original machine may be about to connect, so wait for it. A manager need not wait, because it has checked by
-    // itself that it is not a clone.
+    // After an election, the original machine may be about to connect, so wait for it. A connecting manager is admitted at once, because it
+    // has already checked that it is not a clone.
     else if (mayWait && !node.manager && liveness.isExpected(nodeId))
       this.#waiting.set(connection, {
         applicant,
@@ -132,7 +132,7 @@ export class CloneGuard {
     if (!hasFeature(view.cluster(), 'clones')) return
     if (!this.#reportedMs.has(nodeId)) log.warn({ nodeId, address }, 'refused a clone of a node')
     const known = view.get('node', nodeId)
-    // If there are several clones, the record names the same one until it is gone.
+    // If there are several clones, the node's record keeps naming the first one until that clone is gone.
     if (known?.clone && known.clone.address !== address && known.clone.address !== known.status.address) return
     this.#reportedMs.set(nodeId, clock.nowMs())
     const since = formatTime(clock.wallMs())

@@ -60,14 +60,14 @@ export class KeptImages {
   }
 
   /**
-   * The images to keep. While the clean-up of images is switched off, only images from `--build` are listed, so that other deployments do
-   * not cause a message to every node.
+   * The images to keep. While the clean-up of images is switched off, only images from `--build` are listed, because each change of the
+   * list costs a message to every node.
    */
   get names(): readonly string[] {
     return this.#names
   }
 
-  /** @returns whether the names have changed */
+  /** Updates the list of images, and returns whether it has changed. */
   observe(events: readonly StoreEvent[]): boolean {
     const matters = ({ objectKind, kind, old, new: next }: StoreEvent): boolean =>
       objectKind === 'cluster' ||

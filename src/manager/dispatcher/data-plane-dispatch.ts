@@ -16,8 +16,8 @@ import type { Session } from './session.ts'
 import { Withdrawals } from './withdrawals.ts'
 
 /**
- * The node with the new report of its data plane, and with a problem for each route that overlaps with a cluster
- * network. Without a usable report, the node stays the same.
+ * The node with the new report of its data plane, and with a problem for each route that overlaps with a cluster network. If there is no
+ * report to store, the node is returned unchanged.
  */
 export function withDataPath(view: StoreView, node: Node, report: DataPlaneReport | undefined): Node {
   const dataPath = report && nextDataPath(node.dataPath, report)
@@ -62,15 +62,14 @@ export class DataPlaneDispatch {
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #withdrawals: Withdrawals
   /**
-   * When a node announces its stop, all nodes route new connections around it. This tracks which nodes have yet to confirm that. It reuses
-   * `Withdrawals`, with the id of the stopping node in place of a task id.
+   * When a node announces its stop, all nodes send new connections to tasks on other nodes. This table tracks which nodes have yet to
+   * confirm that. It reuses `Withdrawals`, with the id of the stopping node in place of a task id.
    */
   readonly #bypasses = new Withdrawals((nodeId) => this.#bypassed(nodeId))
   readonly #whenBypassed = new Map<string, () => void>()
   /** Nodes without a session whose containers may still run, with the time until which withdrawals wait for them. */
   readonly #away = new Map<string, number>()
 
-  /** @param options.sessions the current sessions, by node */
   constructor(options: {
     readonly view: StoreView
     readonly sessions: ReadonlyMap<string, Session>
@@ -226,7 +225,7 @@ export class DataPlaneDispatch {
   #withdrawn(nodeId: string, taskIds: readonly string[]): void {
     this.#log.debug({ nodeId, tasks: taskIds.length }, 'end points withdrawn on all nodes')
     const session = this.#sessions.get(nodeId)
-    // Older workers do not know this message.
+    // A worker without a data plane is too old to understand `withdrawn`.
     if (session?.hasDataPlane) session.send({ kind: 'withdrawn', taskIds })
     if (session?.isHasty) for (const taskId of taskIds) session.taskChanged(taskId)
   }

@@ -1,6 +1,6 @@
-// The data plane records that nodes with a session need. The records are grouped in scopes: one for each network, which
-// also has the peer records of the nodes on it, and three kinds that have only peer records. A scope is built from the
-// store for the first node that follows it, and is then kept up to date with events. So a change causes work only for
+// The data plane records that nodes with a session need. The records are grouped in scopes: one for each network, which also has the peer
+// records of the nodes on it, and three kinds of scopes with only peer records. A peer record says how to reach one node. A scope is built
+// from the store when the first node follows (subscribes to) it, and is then kept up to date with events. So a change causes work only for
 // the nodes that it concerns.
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
@@ -53,7 +53,7 @@ export interface FollowedScope {
 interface Scope extends FollowedScope {
   readonly name: string
   readonly entries: Map<string, RecordEntry>
-  /** number of end points by node */
+  /** For each node id, the number of end points that the node has in this scope. */
   readonly nodes: Map<string, number>
   readonly followers: Set<RecordFollower>
   readonly digests: ScopeDigests

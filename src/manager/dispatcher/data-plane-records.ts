@@ -1,4 +1,4 @@
-// Derives data plane records from stored objects. Pure.
+// Derives the data plane records (peers, networks, end points and services) from stored objects. Pure.
 
 import type {
   AddressedPort,
@@ -26,12 +26,12 @@ import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
 
-/** A task that is not ready must still be reachable by its peers, because it may need them to become ready. */
+/** Whether the task is not ready yet. Other tasks must still be able to reach it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
 }
 
-/** networks on which the service has a record */
+/** The ids of the networks on which the service has a data plane record. */
 export function networksOfService(service: Service): readonly string[] {
   const ids = [
     ...(service.spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => Target),

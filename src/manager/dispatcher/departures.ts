@@ -1,5 +1,5 @@
 // The leader's side of a planned stop of swarmd. The machine may be about to shut down, so new connections go to tasks on other nodes where
-// possible. The node's witness (api/witness.ts) then reports whether the containers are still running.
+// possible. While swarmd is stopped, a process on the node (the witness, api/witness.ts) reports whether the containers are still running.
 
 import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
 import { isBypassed } from '../../api/missing-node.ts'
@@ -49,7 +49,7 @@ export class Departures {
     this.#options = options
   }
 
-  /** The worker has said that it is about to stop. */
+  /** Call this when a worker announces its stop. Marks its node as away, and routes new connections around the node. */
   async leaves(session: Session): Promise<void> {
     const { view, dataPlane, write } = this.#options
     const { nodeId } = session
@@ -60,7 +60,10 @@ export class Departures {
     dataPlane.bypass(nodeId, tasks, () => session.send({ kind: 'bypassed', taskIds: tasks.map(({ id }) => id) }))
   }
 
-  /** A node counts as back at its first heartbeat, not at its `hello`, because by then it has reported which containers have ended. */
+  /**
+   * Call this for each heartbeat. After a planned stop, a node counts as back only at its first heartbeat, and not at its `hello`, because
+   * only then has it reported which containers have ended.
+   */
   beats(session: Session): void {
     const { view, write } = this.#options
     if (view.get('node', session.nodeId)?.awayUntil === undefined || this.#leaving.has(session)) return
@@ -98,8 +101,8 @@ export class Departures {
   }
 
   /**
-   * Call this when any connection has closed. If it was a witness's and the machine itself closed it, the machine is still running, so
-   * swarmd gets the rest of its grace period to return.
+   * Call this when any connection has closed. If it was the connection of a node's witness and was closed from that side, the node's
+   * machine is still running, so swarmd gets the rest of its grace period to return.
    */
   closed(nodeId: string, connection: Connection): void {
     const { liveness, clock } = this.#options

@@ -50,14 +50,12 @@ import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
 const DEFAULT_HEARTBEAT_MS = 5000
-/**
- * Interval between two checks for expired deadlines. The interval is `most`, and shrinks down to `least` only if a node's deadline is near.
- */
+/** The time between two checks for nodes whose deadline has passed: normally `most`, and down to `least` if a deadline is near. */
 const SWEEP_MS = { least: 100, most: 500 } as const
 const HELLO_TIMEOUT_MS = 5000
 /**
- * A `hello` takes some milliseconds to handle, and hundreds may arrive at once. So they are queued and handled in slices of `sliceMs`. With
- * more than `crowdedAbove` in the queue, further workers should wait.
+ * A `hello` takes some milliseconds to handle, and hundreds may arrive at once. So they are queued and handled in slices of `sliceMs`.
+ * While more than `crowdedAbove` are queued, the session gate admits no further workers.
  */
 const HELLOS = { sliceMs: 30, crowdedAbove: 32 } as const
 const CHANGES_PER_TRANSACTION = 100
@@ -68,7 +66,7 @@ type Heartbeat = Extract<WorkerMessage, { kind: 'heartbeat' }>
 
 export interface DispatcherOptions extends LoopOptions {
   readonly siteFeed: (options: SiteFeedOptions) => SiteFeed
-  /** the images that a rollback may need */
+  /** Lists the images that a rollback of a release may need. */
   readonly imagesOfReleases: (view: StoreView) => readonly string[]
   /** The plugins that provide the values of secrets. undefined if this manager has none; tasks that need one are then rejected. */
   readonly secretDrivers?: SecretDrivers | undefined
@@ -177,7 +175,10 @@ export class Dispatcher {
     return this.#hellos.size > HELLOS.crowdedAbove
   }
 
-  /** Whether the workers of a large cluster are still reconnecting after an election. Work that can wait a few seconds should wait. */
+  /**
+   * Whether the workers of a large cluster are still reconnecting after an election. The control loops then slow down, to leave time for
+   * these workers.
+   */
   get areReturning(): boolean {
     return this.#returning.areArriving
   }
@@ -233,7 +234,7 @@ export class Dispatcher {
   }
 
   #sweep(): void {
-    // Read the time first, so that `look` has handled every node whose deadline is before `nowMs`.
+    // Read the time before `#watch.look`, so that every node whose deadline is before `nowMs` has been handled when `nowMs` is used below.
     const nowMs = this.#clock.nowMs()
     this.#watch.look()
     this.clocks.look()
@@ -294,7 +295,7 @@ export class Dispatcher {
         this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
       } else if (message.kind === 'present') this.#clones.answered(connection, message)
       else if (message.kind === 'clone') {
-        // Behind a NAT, a clone advertises the original machine's address, so use the connection's address then.
+        // A clone behind a NAT advertises the original machine's address. In that case, record the address that its connection comes from.
         const isOwn = message.address !== this.#view.get('node', nodeId)?.status.address
         this.#clones.reported(nodeId, addressOr(isOwn ? message.address : ''))
       } else if (message.kind === 'managers') sendRedirect(connection, undefined, this.#view)
@@ -338,7 +339,7 @@ export class Dispatcher {
   }
 
   /**
-   * Streams data that the node sends.
+   * Asks the node to open a node stream for `request`, and yields the data that it sends.
    * @throws {CodedError} NODE_UNREACHABLE if the node has no session; STREAM_TIMEOUT, STREAM_LOST, or the node's error
    */
   openStream(nodeId: string, request: StreamRequest, signal: AbortSignal): AsyncIterable<Uint8Array> {
@@ -355,7 +356,7 @@ export class Dispatcher {
   }
 
   /**
-   * Connects to the node's Docker API or, on the leader, opens the tunnel of another request.
+   * Opens a two-way stream to the node: by default to its Docker API, or for the purpose that `request` names.
    * @param ask asks the leader to tell the node to connect; undefined if this manager is the leader
    * @throws {CodedError} NODE_UNREACHABLE; STREAM_TIMEOUT; the error of `ask`
    */
@@ -401,7 +402,7 @@ export class Dispatcher {
     })
     this.#sessions.set(nodeId, session)
     // In a large cluster, the assignments of a returning worker may be sent later, but only if the node had no session before this one.
-    // Only such a node is listed as away, so that tasks wait for its confirmation before they stop (withdrawals.ts).
+    // Only for such a node do stopping tasks wait until it has its assignments and confirms their withdrawal (withdrawals.ts).
     const wasMissing = !before && this.#liveness.isMissing(nodeId) && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
@@ -541,7 +542,10 @@ export class Dispatcher {
     }
   }
 
-  /** By default a failed write closes the node's session, so that its next `hello` writes the record again. */
+  /**
+   * Changes the node's record. By default a failed write closes the node's session, so that the worker's next `hello` writes the record
+   * again.
+   */
   async #write(
     nodeId: string,
     change: NodeChange,
@@ -565,8 +569,8 @@ export class Dispatcher {
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged
       if (event.objectKind === 'service') this.#serviceChanged(event)
     }
-    // A new ingress network may no longer overlap with a route of a node. The node sends no new report for that, so check its last one
-    // again.
+    // A new ingress network may no longer overlap with a route of a node. Nodes do not report their routes again for that, so check the
+    // stored reports again.
     if (events.some(({ new: next }) => next?.kind === 'network' && next.spec.Ingress)) {
       for (const nodeId of this.#sessions.keys())
         void this.#write(nodeId, (node) => withDataPath(this.#view, node, node.dataPath))
@@ -600,7 +604,7 @@ export class Dispatcher {
     return before?.manager?.address !== after?.manager?.address
   }
 
-  /** New registry credentials go to the nodes with tasks of the service. */
+  /** If the service's registry login has changed, sends it to the nodes with tasks of the service. */
   #serviceChanged(event: StoreEvent): void {
     const before = event.old?.kind === 'service' ? loginOfTasks(event.old) : ''
     const after = event.new?.kind === 'service' ? loginOfTasks(event.new) : ''
@@ -613,12 +617,11 @@ export class Dispatcher {
   }
 }
 
-/** Takes the IP address from `address:port`. */
 function hostOf(remoteAddress: string): string {
   return remoteAddress.slice(0, remoteAddress.lastIndexOf(':'))
 }
 
-/** A follower's answer to a worker: the address of the leader. */
+/** Tells a worker that has connected to a follower where the leader is, and closes the connection. */
 export function redirect(connection: Connection, leader: ManagerAddress | undefined, view: StoreView): void {
   connection.listen({ onMessage: () => {}, onClose: () => {} })
   sendRedirect(connection, leader, view)

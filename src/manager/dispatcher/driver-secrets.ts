@@ -40,7 +40,7 @@ interface Entry {
   value: Uint8Array | undefined
 }
 
-/** The id of a task's own copy of the secret, for its worker. */
+/** The id under which a worker gets the value that a secret's driver has returned for one task. */
 export function driverSecretId(secretId: string, taskId: string): string {
   return `${secretId}.${taskId}`
 }
@@ -145,7 +145,7 @@ export class DriverSecrets {
     }
   }
 
-  /** Repeats until the rejection is stored or the task is gone. */
+  /** Marks the task as REJECTED. Retries until that is stored or the task no longer needs its secrets. */
   async #reject(taskId: string, error: string, signal: AbortSignal): Promise<void> {
     const { view, proposer, clock, log } = this.#options
     while (!signal.aborted) {

@@ -16,7 +16,10 @@ const SMALL_CLUSTER_WORKERS = 500
  * little margin, so workers keep their own, faster pace.
  */
 const LEAST_PERIOD_MS = 5_000
-/** The most workers that send their heartbeats at the same time. Other work waits while the leader answers them. */
+/**
+ * The most workers that send their heartbeats at the same time. The limit matters because the leader does nothing else while it answers a
+ * group.
+ */
 const GROUP_SIZE = 100
 
 /** When a worker should send its next heartbeat; undefined if it should keep its own pace. */

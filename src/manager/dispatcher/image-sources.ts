@@ -39,16 +39,17 @@ export type ImageSources =
       readonly absence: string
     }
 
-/** The task that will run the image. */
+/** The task that will run the image. It may be a successor that does not exist yet. */
 type Runner = Pick<Task, 'spec' | 'serviceId' | 'serviceLabels'>
 
 /** Limits how many nodes are asked, because each node that hangs delays the answer. */
 const MAX_HOLDERS = 5
 
 /**
- * A node gets an image only for a task that it has to start, or will get through an update or a volume move. Any node may send a built
- * image, because its name verifies its content. A pushed image must come from a manager, so that a worker cannot choose what other services
- * run. While the registry is down, an image may also come from nodes that have run it for the same service.
+ * A node gets an image only for a task that it has to start, or that an update or a volume move will give it. Any node may send an image
+ * from `--build`, because the name of such an image is a hash of its content. A pushed image must come from a manager, so that a worker
+ * cannot choose what other services run. While the registry is down, an image may also come from nodes that have run it for the same
+ * service.
  */
 export function imageSources(view: StoreView, nodeId: string, request: ImageRequest): ImageSources {
   const [task, target] = [view.get('task', request.taskId), view.get('node', nodeId)]
@@ -101,7 +102,7 @@ function originsByName(view: StoreView, runner: Runner, target: Node): readonly 
       .map((other) => other.nodeId),
   )
   const rank = ({ id, role }: Node): number => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
-  // The target itself may be a source: it may have the built image for its platform under the platform-specific name.
+  // The node that asks for a built image may also be its source: it may have the image under the name for its own platform.
   const maySend = ({ id, role }: Node): boolean => isBuilt || (role === 'manager' && id !== target.id)
   return view
     .list('node')
@@ -118,7 +119,7 @@ function originsByContainer(view: StoreView, runner: Runner, target: Node): read
   const [service, image] = [view.get('service', runner.serviceId), imageOf(runner)]
   if (!service) return []
   const name = copyName(service.id, image)
-  // An image from a worker cannot be verified, and with host access on a manager it could take over the cluster.
+  // An image from a worker cannot be verified. If it ran on a manager with access to the host, that worker could take over the cluster.
   const needsManager = target.role === 'manager' && hasRightsOnNode(runner)
   const holders = imageHolders(view, service, image).flatMap(({ nodeId, status }) => {
     const node = view.get('node', nodeId)
@@ -153,7 +154,10 @@ function isWanted({ desiredState, status }: Task): boolean {
 // Decides from which containers a service may get its image while the registry is down. The registry cannot check the login then, so only
 // images that have already run with the same login are allowed.
 
-/** The tasks with a container of the image: the service's own, and those of its stack with the same login. The newest comes first. */
+/**
+ * The tasks with a container of the image: the service's own, and those of other services of its stack that have the same registry login.
+ * The newest task comes first.
+ */
 function imageHolders(view: StoreView, service: Service, image: string): readonly Task[] {
   const stack = stackOf(service)
   const peers = stack ? view.servicesOfStack(stack).filter((other) => isSameOwner(other, service)) : [service]

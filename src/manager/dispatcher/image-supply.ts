@@ -22,10 +22,13 @@ const MAX_NAMED_FAILURES = 3
 
 export class ImageSupply {
   readonly #options: ImageSupplyOptions
-  /** The most recent transfer to each node. A node gets one image at a time, so that the next image can reuse its layers. */
+  /**
+   * The most recent transfer to each node. A node gets one image at a time, so that an image can reuse the layers of the image before it.
+   */
   readonly #lastTo = new Map<string, Promise<string>>()
   /**
-   * The transfers in progress, so that equal requests share one. The key is the target's id with the names that the image may get there.
+   * The transfers in progress, so that equal requests share one. The key consists of the receiving node's id and the names that the image
+   * may get there.
    */
   readonly #running = new Map<string, Promise<string>>()
 

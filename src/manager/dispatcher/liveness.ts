@@ -1,13 +1,13 @@
 // Decides when a node is down. Pure: a table of deadlines for the dispatcher. A node's deadline depends on what happened:
 //
-// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period, after the pause that
-//   the leader has asked for.
+// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period, counted from the time at
+//   which the leader has asked for the next heartbeat.
 // - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running: 10 s, or one
 //   heartbeat period if that is longer.
-// - The node has announced a planned stop: the announced time, at most 60 s. While a witness reports for the node, it is also down
-//   when the witness has been silent for a heartbeat period.
-// - A new leader was elected: as long as after a crash, and longer while other nodes are still connecting. The leader of a large
-//   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
+// - The node has announced a planned stop: the announced time, at most 60 s. If a witness (api/witness.ts) reports in place of the stopped
+//   swarmd, the node is also down when that witness has been silent for a heartbeat period.
+// - A new leader was elected: as long as after a crash, and longer while other nodes are still connecting. The leader of a large cluster
+//   needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader was stalled for so long that workers may have given up their sessions: as after an election.
 // - Many nodes of a large cluster are silent: as long as `LossBrake` spares the node, unless it has announced its stop.
 
@@ -56,7 +56,7 @@ export class Liveness {
     return this.#brake.spares(nodeId)
   }
 
-  /** Whether the leader waits for the node beyond its usual deadline. */
+  /** Whether the node has not connected since an election or a stall of the leader, or is overdue but not marked down yet. */
   isMissing(nodeId: string): boolean {
     return this.isExpected(nodeId) || this.isSpared(nodeId)
   }

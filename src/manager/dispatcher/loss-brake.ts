@@ -4,7 +4,7 @@
 // nodes. So if more nodes are silent than the cluster may lose at once, they are "spared": they keep their tasks for two minutes, and then
 // go down one by one. Kubernetes does something similar with --unhealthy-zone-threshold and its eviction rates.
 
-/** The cluster may lose this share of its nodes within WINDOW_MS. */
+/** At most this share of the cluster's nodes is marked down within WINDOW_MS. */
 const SHARE = 0.1
 const WINDOW_MS = 60_000
 const SPARED_MS = 120_000
@@ -21,9 +21,9 @@ export interface Silence {
   readonly late: readonly string[]
   /** the number of nodes that are not down */
   readonly nodes: number
-  /** this many nodes may always go down at once, whatever their share of the cluster is */
+  /** This many nodes may always go down at once, even if they are more than SHARE of the cluster. */
   readonly leastLosses: number
-  /** how long a node may need to connect again */
+  /** How long a running node may need to reconnect. */
   readonly returnMs: number
 }
 
@@ -73,7 +73,7 @@ export class LossBrake {
     for (const nodeId of fresh) this.#troubledMs.set(nodeId, nowMs)
     for (const [nodeId, atMs] of this.#troubledMs) if (nowMs - atMs > WINDOW_MS) this.#troubledMs.delete(nodeId)
     const troubled = new Set([...this.#troubledMs.keys(), ...this.#spared.keys(), ...late])
-    // Keep sparing nodes for a while after the cause has ended: the last nodes may still be stuck in a failing connection attempt.
+    // Keep sparing nodes for a while after most have returned, because the last ones may still be stuck in a failing connection attempt.
     if (troubled.size > losses) this.#holdsUntilMs = nowMs + returnMs
     if (nowMs >= this.#holdsUntilMs) {
       for (const nodeId of due) this.#giveUp(nodeId, nowMs)
@@ -103,7 +103,7 @@ export class LossBrake {
     this.#troubledMs.set(nodeId, nowMs)
   }
 
-  /** The nodes that were spared before this time. Each is returned once. */
+  /** The nodes that have been spared since `beforeMs` or earlier. Each node is returned by only one call. */
   #markStale(beforeMs: number): readonly string[] {
     const stale = [...this.#spared].filter(([, { sinceMs, isFresh }]) => isFresh && sinceMs <= beforeMs)
     for (const [, spared] of stale) spared.isFresh = false

@@ -1,4 +1,4 @@
-// Tells each node which images to prefetch for running updates. These commands are derived from the store, and never stored.
+// Tells each node which images to prefetch for updates in progress. The lists of images are derived from the store, and never stored.
 
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
@@ -23,7 +23,7 @@ export interface NextImageDispatchOptions {
   readonly clock: Clock
 }
 
-/** Changes within this time are sent together. */
+/** Changes of the prefetch lists are collected for this long, and then sent together. */
 const GATHER_MS = 50
 
 export class NextImageDispatch {

@@ -1,5 +1,5 @@
-// The data plane records that one node needs: its own peer record, those of the hubs, and those of the ingress network and
-// of the networks that its tasks use. The node's session asks for the differences and sends them.
+// The data plane records that one node needs: its own peer record, those of the hubs (peer-directory.ts), and those of the ingress network
+// and of the networks that its tasks use. The node's session asks for the differences and sends them.
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import { PEERS, withMember } from '../../api/resumption.ts'

@@ -1,7 +1,9 @@
-// Keeps each node's state in the store: ready, unknown or down. `Liveness` says when a node's deadline has passed; this file acts on it.
+// Keeps each node's state in the store: ready, unknown or down. `Liveness` says when a node's deadline has passed, and this file then
+// writes the node's new state.
 //
 // After an election, a small cluster's nodes are unknown until they connect. In a large cluster, two writes for each node would delay their
-// return, and new tasks would crowd on the first ones. So its workers stay ready as long as workers keep reconnecting.
+// return, and new tasks would crowd on the first ones. So there, workers that have not connected yet stay ready as long as other workers
+// keep reconnecting.
 
 import { returnMs, SESSION_CLOSE } from '../../api/dispatcher.ts'
 import { AWAITED_AND_BYPASSED, isBypassedAsMissing, SPARED, SPARED_AND_BYPASSED } from '../../api/missing-node.ts'
@@ -32,7 +34,9 @@ export interface NodeWatchOptions {
 }
 
 const AFTER_ELECTION = 'Node moved to "unknown" state due to leadership change in cluster'
-/** A large cluster's missing workers become unknown when none has arrived for this long. */
+/**
+ * After an election in a large cluster, the workers that are still missing become `unknown` when no worker has reconnected for this long.
+ */
 const QUIET_PERIOD_MS = { least: 1_000, perNode: 3 } as const
 
 export class NodeWatch {
@@ -117,8 +121,8 @@ export class NodeWatch {
 
   #spare(nowMs: number): void {
     const { view, liveness, isLarge, smallUpTo, write, log } = this.#options
-    // In a large cluster, half of `smallUpTo` nodes may always go down at once. That is more than a rack, but less than a majority. A small
-    // cluster has no limit, except while nodes are still spared from the time when it was large.
+    // In a large cluster, half of `smallUpTo` nodes may always go down at once. That is enough for the loss of a whole rack, but less than
+    // a majority of the nodes. A small cluster has no limit, except while nodes are still spared from the time when it was large.
     const leastLosses = isLarge() || liveness.sparesAny ? Math.floor(smallUpTo / 2) : Infinity
     const isDrained = (nodeId: string): boolean => view.get('node', nodeId)?.spec.Availability === 'drain'
     const { spared, bypassed } = liveness.spare(nowMs, leastLosses, isDrained)
@@ -135,7 +139,8 @@ export class NodeWatch {
   }
 
   /**
-   * Gives workers time to reconnect after this process has stood still for long. The clock already leaves out the time of the stall itself.
+   * Gives workers time to reconnect after a long stall of this manager's process. The stall itself needs no correction, because
+   * `AwakeClock` does not count that time.
    */
   #makeUpForStall(): void {
     const { sessions, liveness, heartbeatMs, write, clock, log } = this.#options

@@ -7,14 +7,14 @@ import { errorCode } from '../../lib/errors.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { updateNode } from '../store/node-writer.ts'
 
-/** Returns undefined if the node stays as it is. */
+/** Computes a node's new record; returns undefined if the record stays as it is. */
 export type NodeChange = (node: Node) => Node | undefined
 
 type NodeWritesOptions = Pick<LoopOptions, 'view' | 'proposer' | 'log'>
 
 export class NodeWrites {
   readonly #options: NodeWritesOptions
-  /** the last unfinished write of each node */
+  /** For each node id, the most recently queued write that has not finished. */
   readonly #last = new Map<string, Promise<void>>()
 
   constructor(options: NodeWritesOptions) {
@@ -22,7 +22,7 @@ export class NodeWrites {
   }
 
   /**
-   * Writes nothing if the record stays the same. Never rejects.
+   * Queues a write of the node's record, and calls `failed` if it fails. Writes nothing if the record stays the same. Never rejects.
    * @param scope ends when this manager stops being the leader
    */
   add(scope: Scope, nodeId: string, change: NodeChange, failed: () => void): Promise<void> {

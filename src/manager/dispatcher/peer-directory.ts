@@ -1,5 +1,5 @@
-// The peer records of all nodes, and which nodes are hubs. A hub knows every node, and every node knows it. In a small
-// cluster all nodes are hubs. In a large one, the others know only the hubs and the nodes on their networks.
+// The peer records of all nodes, and which nodes are hubs. A hub knows every node, and every node knows it. In a small cluster all nodes
+// are hubs. In a large cluster, a node that is no hub knows only the hubs and the nodes with which it shares a network.
 
 import { needsAllPeers, type Peer } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
@@ -13,7 +13,7 @@ export const SMALL_UP_TO = 100
 interface Listed {
   readonly peer: Peer
   readonly entry: RecordEntry
-  /** whether the node is a hub regardless of the other nodes */
+  /** True if the node is a hub in a cluster of any size, for example because it is a manager. */
   readonly standsOut: boolean
 }
 
@@ -30,7 +30,6 @@ export class PeerDirectory {
     this.#smallUpTo = smallUpTo
   }
 
-  /** Reads all nodes. */
   load(): void {
     this.clear()
     this.#isSparse = this.#view.count('node') > this.#smallUpTo
@@ -100,7 +99,9 @@ export class PeerDirectory {
   }
 }
 
-/** In a tie, the lowest node number wins, so that all managers choose the same node. */
+/**
+ * Whether `peer` has a smaller MTU than `other`. With equal MTUs, the lower node number wins, so that all managers choose the same node.
+ */
 function isNarrower(peer: Peer, other: Peer | undefined): boolean {
   if (peer.mtu === 0) return false
   return !other || peer.mtu < other.mtu || (peer.mtu === other.mtu && peer.number < other.number)

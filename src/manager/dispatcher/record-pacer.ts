@@ -6,11 +6,13 @@ import { SlicedQueue } from '../../lib/async/slices.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
 const TURNS_PER_SECOND = 500
-/** Unused turns accumulate up to this limit, so that two changes for all nodes can be sent without delay. */
+/**
+ * A turn is the right to send one message. Unused turns accumulate up to this limit, so that each node can get two messages without delay.
+ */
 const SAVED_TURNS = { base: 100, perSession: 2 }
 const LOOK_MS = 20
 
-/** Sends what a session has gathered. */
+/** Sends the data plane records that a session has collected. */
 type Flush = () => void
 
 export class RecordPacer {

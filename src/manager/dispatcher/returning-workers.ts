@@ -1,6 +1,6 @@
-// Queues the workers of a large cluster that have their `welcome` from a new leader and wait for their assignments. Assignments cost the
-// leader several times as much as a `welcome`, which is enough to restore heartbeats and status reports. So all workers get their `welcome`
-// first.
+// Queues the workers of a large cluster that have their `welcome` from a new leader and wait for their assignments. A `welcome` alone lets
+// a worker resume its heartbeats and status reports, and costs the leader a fraction of what assignments cost. So all workers get their
+// `welcome` first.
 
 import { SlicedQueue } from '../../lib/async/slices.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
@@ -46,7 +46,7 @@ export class ReturningWorkers {
     this.#untilMs = this.#lastMs + nodes * LONGEST_MS_PER_NODE
   }
 
-  /** Calls `serve` once, and not in this turn of the event loop unless `serveNow` asks for it. */
+  /** Queues `serve`, which sends the session its assignments. It is called once, in a later turn of the event loop or by `serveNow`. */
   add(session: Session, serve: () => void): void {
     const once = (): void => {
       if (this.#unserved.delete(session)) serve()

@@ -25,7 +25,8 @@ import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
 import type { RecordPacer } from './record-pacer.ts'
 
 /**
- * Each item has a weight, and a message holds this much: 100 objects, or 2,000 data plane records. That limits its size and encoding time.
+ * The total weight of the items in one message: enough for 100 objects, or 2,000 data plane records. This limits the message's size and
+ * encoding time.
  */
 const WEIGHT_PER_MESSAGE = 2_000
 const OBJECT_WEIGHT = 20
@@ -43,15 +44,15 @@ const LARGE_MESSAGE_BYTES = 4 * 1024 * 1024
 const PACED_BYTES = 8 * 1024 * 1024
 const PACED_LOOK_MS = 10
 /**
- * A worker that reads too slowly loses its session if this many items wait to be sent, beyond the size of the node's full set of
- * assignments. Sending that set again in a new session is then cheaper.
+ * A worker that reads too slowly loses its session if its queue exceeds the node's full set of assignments by this many items. Sending the
+ * full set in a new session is then cheaper than sending the queue.
  */
 const MAX_WAITING = 100_000
 
 /**
- * A record that many nodes need causes a message to each of them. So a node that has just received records gets the next
- * ones after a pause that grows with the number of these nodes. After the pause, it waits for its turn (RecordPacer).
- * The node's own tasks and withdrawals never wait.
+ * A record that many nodes need causes a message to each of them. So a node that has just received records gets the next ones after a pause
+ * that grows with the number of these nodes. After the pause, it waits for its turn (RecordPacer). Changes of the node's own tasks, and
+ * requests to withdraw a task, are sent without a pause.
  */
 const PAUSE_MS_PER_FOLLOWER = 2
 const UNPAUSED_FOLLOWERS = 10
@@ -66,7 +67,7 @@ type Piece = { readonly weight: number; readonly isRecord: boolean } & (
   | { readonly key: AssignedKey }
 )
 
-/** The items of one message, or of several messages if the items are large. */
+/** The items of one queued message. If they turn out too large when they are encoded, the part is split into several messages. */
 interface Part {
   readonly pieces: readonly Piece[]
   readonly complete: boolean
@@ -95,7 +96,7 @@ interface Awaited {
 export class Session {
   readonly id: string
   readonly nodeId: string
-  /** the heartbeat pace in the last `heartbeat-ack` */
+  /** When the worker is to send its heartbeats, as the last `heartbeat-ack` has told it. */
   pace: HeartbeatPace | undefined
   readonly #connection: Connection
   readonly #view: StoreView
@@ -106,8 +107,8 @@ export class Session {
   /** Whether the worker takes data plane records; false for older workers. */
   readonly hasDataPlane: boolean
   /**
-   * The worker has an older version: it stops a task at most a second after the request, even if other nodes still send
-   * the task new connections.
+   * True for an older worker, which stops a task at most a second after the request, even if other nodes still send the task new
+   * connections.
    */
   readonly isHasty: boolean
   readonly #dataPlane: NodeDataPlane | undefined
@@ -258,7 +259,7 @@ export class Session {
     this.#flushAt(Number.NEGATIVE_INFINITY)
   }
 
-  /** Sends all changes at this time or earlier, but not in this turn of the event loop. */
+  /** Sends all collected changes by `atMs` at the latest, but not in this turn of the event loop. */
   #flushAt(atMs: number): void {
     if (!this.#started || !this.#open || (this.#nextFlush && this.#nextFlush.atMs <= atMs)) return
     this.#nextFlush?.timer?.cancel()
@@ -269,8 +270,8 @@ export class Session {
   }
 
   /**
-   * Sends changed assignments at once. But most changes of tasks are status reports from this worker, which change only data plane records,
-   * and those can wait for the pacer.
+   * Handles changed tasks. If the node's assignments have changed, they are sent at once. Most changes are the worker's own status reports,
+   * which affect only data plane records, and those wait for the pacer.
    */
   readonly #lookAtTasks = (): void => {
     if (this.#dirty.size === 0) return
@@ -335,8 +336,8 @@ export class Session {
   }
 
   /**
-   * Finds the message whose answer confirms the new withdrawals: the last one that the worker has to answer. It may
-   * still wait in the queue, or may be sent already.
+   * Attaches the new withdrawals to the last message that the worker has to answer, whether it is still queued or already sent. The
+   * worker's answer to that message confirms them.
    */
   #awaitLast(): void {
     if (this.#withdrawing.size === 0) return

@@ -1,4 +1,5 @@
-// The dispatcher's only interface to routes. The feed is told about sessions and changes, and sends proxies what they need.
+// The dispatcher's only interface to routes. The dispatcher tells a `SiteFeed` about new sessions and store events, and the feed sends the
+// sites to the nodes that run the HTTP proxy.
 
 import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'

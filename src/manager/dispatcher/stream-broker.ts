@@ -16,7 +16,6 @@ interface Receiver {
   lost(): void
 }
 
-/** Buffers chunks between the connection and the consumer. */
 class Pipe implements Receiver {
   readonly #chunks: Uint8Array[] = []
   #wake: (() => void) | undefined

@@ -30,7 +30,10 @@ export class Withdrawals {
   /** Two indexes from a node id to task ids, so that handling a node that connects or leaves needs no scan of all withdrawals. */
   readonly #awaitedFrom = new SetMap()
   readonly #doneOn = new SetMap()
-  /** Nodes that have exceeded the time limit: withdrawals do not wait for them until they answer again. */
+  /**
+   * The ids of nodes that have not confirmed a withdrawal within WITHDRAWAL_MAX_MS. Withdrawals do not wait for them until they answer
+   * again.
+   */
   readonly #silent = new Set<string>()
   readonly #tell: (nodeId: string, taskIds: readonly string[]) => void
 

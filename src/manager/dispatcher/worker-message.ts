@@ -1,4 +1,4 @@
-// Parses and checks the messages of workers.
+// Parses and validates the messages that workers send in their sessions.
 
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
@@ -138,7 +138,7 @@ function within(value: unknown, least: number, most: number, what: string): numb
   return given
 }
 
-/** Leaves out routes that cannot be parsed. Every other invalid field is an error. */
+/** Parses a data plane's report. An IP route that cannot be parsed is left out; every other invalid field is an error. */
 function parseDataPath(value: unknown): DataPlaneReport {
   const report = fields(value, 'report')
   return {

@@ -37,7 +37,7 @@ export interface OrderRequest extends ServerRequest {
   readonly keyPem: string
   /** the host's current certificate, if the same ACME server has issued it */
   readonly replacesPem: string | undefined
-  /** the order to continue; undefined: a new one */
+  /** The URL of an earlier order to continue; undefined to create a new order. */
   readonly url: string | undefined
   /** Stores the URL of a new order, before any challenge is answered. */
   readonly onOrder: (url: string) => Promise<void>
@@ -48,7 +48,7 @@ export interface RenewalRequest extends ServerRequest {
 }
 
 export interface RenewalInfo extends RenewalWindow {
-  /** when the server wants to be asked again; 0 if it does not say */
+  /** The delay after which the server wants to be asked again; 0 if it does not say. */
   readonly retryAfterMs: number
 }
 

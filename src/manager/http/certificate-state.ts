@@ -1,4 +1,4 @@
-// The state of a host's web certificate, in words.
+// Describes a host's HTTPS certificate for users: its issuer, its dates and its problems.
 
 import type { CertificateJson } from '../../api/http/route-json.ts'
 import { formatTime } from '../../lib/time/clock.ts'

@@ -29,15 +29,15 @@ const RETRIES_MS: readonly number[] = [
 const LONGEST_RETRY_MS = 7 * 24 * HOUR_MS
 const MAX_MESSAGE = 500
 
-/** The server that the labels name for a host; undefined if the host gets no certificate from ACME. */
+/** The directory URL of the ACME server that the labels name for a host; undefined if the host gets no certificate from ACME. */
 export function namedDirectory(spec: SwarmSpec | undefined, { certificate, acme }: HostRoutes): string | undefined {
   return certificate === 'acme' ? (acme?.directory ?? clusterDirectory(spec)) : undefined
 }
 
 /**
  * Plans the host's next order; undefined if the host does not use ACME. A certificate is kept until its renewal time, even if the labels
- * now name another ACME server. One that browsers distrust (signed by the cluster or by a staging server) is replaced at once if a better
- * issuer is named. If the cluster switches to a staging server, trusted certificates are still renewed at their issuer.
+ * now name another ACME server. A certificate that browsers distrust (signed by the cluster or by a staging server) is replaced at once if
+ * the labels name a better issuer. If the cluster switches to a staging server, trusted certificates are still renewed at their issuer.
  */
 export function orderPlan(spec: SwarmSpec | undefined, routes: HostRoutes, stored: Certificate): OrderPlan | undefined {
   const named = namedDirectory(spec, routes)
@@ -59,7 +59,8 @@ export function nextAttemptMs({ dueMs, attemptMs, failure }: OrderPlan, nowMs: n
 }
 
 /**
- * The back-off grows to one attempt a day, but shrinks to one an hour as the certificate nears its expiry.
+ * Builds the record of a failed order, with the time of the next attempt. The back-off grows to one attempt a day, but shrinks to one an
+ * hour as the certificate nears its expiry.
  * @param askedMs the server's Retry-After; 0 without one
  */
 export function nextFailure(

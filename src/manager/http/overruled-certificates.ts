@@ -14,8 +14,9 @@ export interface Overruled {
 const MAX_WARNINGS = 8
 
 /**
- * Finds the routes of one host that do not get the certificate they ask for. A route that asks for no specific certificate is reported only
- * if its priority is below the winner's; otherwise the winner has the shorter path and counts as the host's owner.
+ * Finds the routes of one host that do not get the certificate they ask for. The `winner` is the route whose labels choose the host's
+ * certificate. A route that asks for no specific certificate is reported only if its priority is below the winner's. If its priority is
+ * higher, the winner has the shorter path and counts as the host's owner.
  */
 export function overruledCertificates(view: StoreView, { entries, certificate }: HostRoutes): readonly Overruled[] {
   const secure = entries.filter(({ route, isActive }) => isActive && route.scheme === 'https')

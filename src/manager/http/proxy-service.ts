@@ -40,7 +40,10 @@ const FIRST_SPEC: ServiceSpec = {
   EndpointSpec: { Mode: 'vip', Ports: [port('tcp', 80), port('tcp', 443), port('udp', 443)] },
 }
 
-/** The cluster's settings decide image and constraints. The user's other changes, such as limits and logging, are kept. */
+/**
+ * The spec of the proxy's service. The cluster's settings decide its image and constraints. A user's other changes to `spec`, such as
+ * limits and logging, are kept.
+ */
 export function proxySpec(
   { image, constraints }: HttpSettings,
   spec: ServiceSpec = storedServiceSpec(FIRST_SPEC, PROXY_SERVICE),

@@ -17,7 +17,7 @@ const NAMED_NODES = 3
 
 /**
  * The failing routes of each service, by service name. The route with the highest share of errors comes first.
- * @param view the whole store
+ * @param view a view that is not limited to one caller's rights
  */
 export function routeErrors(view: StoreView): ReadonlyMap<string, readonly RouteErrors[]> {
   const reports = view

@@ -1,4 +1,5 @@
-// Reads the secrets and configs that routes name: users, maintenance pages, external accounts and the user's own certificates.
+// Reads the secrets and configs that routes name: basic-auth users, maintenance pages, external ACME accounts and the user's own
+// certificates.
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { KeyPair } from '../../api/http/site.ts'
@@ -28,7 +29,7 @@ export interface ExternalAccount {
   readonly hmacKey: string
 }
 
-/** Size limit for an object, because each route that uses it sends a copy to the proxies. */
+/** The size limit for a secret or config that a route names, because each route that uses it sends a copy to the proxies. */
 const MAX_BYTES = 64 * 1024
 const CURVES: readonly string[] = ['prime256v1', 'secp384r1', 'secp521r1']
 
@@ -140,7 +141,7 @@ function textOf({ spec }: Secret | Config): string {
   }
 }
 
-/** Refuses what Caddy cannot load, because Caddy would then refuse the routes of all services. */
+/** Parses a user's certificate and key. Refuses any that Caddy cannot load, because Caddy would then reject the routes of all services. */
 function parseCertificate(secret: Secret | Config): GivenCertificate {
   const { key, chain } = parsePem(textOf(secret))
   const leaf = chain.find((one) => one.checkPrivateKey(key))
@@ -182,7 +183,7 @@ function parsePem(text: string): { readonly key: KeyObject; readonly chain: read
   }
 }
 
-/** The services whose routes need this secret or config, because it has no other version. */
+/** The services whose routes name this secret or config, and have no other version of it to fall back on. */
 export function servicesRoutingWith(view: StoreView, { kind, id }: Secret | Config): readonly Service[] {
   const read = routeReader(view)
   return view.list('service').filter(({ spec }) => {

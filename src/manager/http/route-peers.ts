@@ -23,7 +23,10 @@ export interface Served extends Pick<Peer, 'port' | 'tls'> {
   readonly route: Route
 }
 
-/** Resolves the servers that routes name for forward auth or error pages. It caches results, so use it only until the store changes. */
+/**
+ * Resolves the servers that routes name for forward auth or error pages. An instance caches its results, so use it only until the store
+ * changes.
+ */
 export class RoutePeers {
   readonly #view: StoreView
   readonly #services = new Map<string, readonly Service[]>()
@@ -100,7 +103,8 @@ export class RoutePeers {
 
 /**
  * The services that `name` may mean. The route's own stack is searched first. A network alias counts only on a network of the route's
- * service or stack, because forward auth with the wrong application would admit everybody if that application answers 200.
+ * service or stack, because an unrelated service may have the same alias, and forward auth would admit everybody if that service answers
+ * 200.
  */
 export function peerCandidates<S extends Pick<Service, 'spec' | 'httpRole'>>(
   services: readonly S[],

@@ -33,7 +33,7 @@ export interface RouteEntry<Server = Peer> {
   readonly steps: readonly Step<Server>[]
   readonly port: number
   readonly tls: Trust | undefined
-  /** false if an older service has the same route */
+  /** Whether the route gets requests; false if an older service has the same route. */
   readonly isActive: boolean
   /** true: the proxy must match this route by Traefik's stricter rules, because a later route has different access checks */
   readonly isStrict?: boolean
@@ -55,7 +55,7 @@ export type RouteTable = ReadonlyMap<string, HostRoutes>
 const DEFAULT_PORT = 80
 const HTTPS_PORT = 443
 
-/** A cache: several controllers need the table after each change, and deriving it blocks the leader. */
+/** Caches the route table of the store's latest index. Several controllers need it after each change, and deriving it blocks the leader. */
 const latest = new WeakMap<StoreView, { readonly index: number; readonly table: RouteTable }>()
 
 export function routeTable(view: StoreView): RouteTable {
@@ -68,7 +68,8 @@ export function routeTable(view: StoreView): RouteTable {
 
 function derive(view: StoreView): RouteTable {
   const read = routeReader(view)
-  // The API refuses a clash, but two requests at once or an automatic rollback can still cause one.
+  // The oldest service owns a route. The API refuses a route that another service has, but two requests at once or an automatic rollback
+  // can still cause such a clash.
   const owners = new Map<string, Service>()
   const named: RouteEntry<PeerName>[] = []
   for (const service of view.httpBackends().toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {

@@ -19,7 +19,7 @@ const UNREACHABLE: ServiceRoutes = {
   problems: ['the proxy cannot reach a service on the network host or none'],
 }
 
-/** Specs are immutable, so each is parsed once, unless it uses the middlewares of another service. */
+/** Caches the routes of each spec, which never changes. A spec that uses the middlewares of another service is not cached. */
 const parsed = new WeakMap<ServiceSpec, ServiceRoutes>()
 
 function supportsRoutes(view: StoreView): boolean {
@@ -90,10 +90,13 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))
 }
 
-/** A cache. The list can be its key, because the store returns the same array until a back end changes. */
+/** Caches the result of `mayNameOthers` under the store's list of back ends, which stays the same array until one of them changes. */
 const NAME_OTHERS = new WeakMap<readonly Service[], boolean>()
 
-/** If no route refers to another server, adding or removing a service without routes does not require recomputing the routes. */
+/**
+ * Whether a route may refer to another server, for forward auth or error pages. If none does, adding or removing a service without routes
+ * does not require recomputing the routes.
+ */
 function mayNameOthers(backends: readonly Service[]): boolean {
   const mayName = ({ spec }: Service): boolean =>
     spec.Labels?.[HTTP_LABEL] === undefined ||
@@ -103,7 +106,7 @@ function mayNameOthers(backends: readonly Service[]): boolean {
   return result
 }
 
-/** The ports to which the routes in these labels lead, as far as they name one. */
+/** The container ports that the routes in these labels name. */
 export function routePorts(view: StoreView, Labels: Labels): readonly number[] {
   return routeReader(view)({ Labels }).routes.flatMap(({ port }) => port ?? [])
 }

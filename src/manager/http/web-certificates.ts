@@ -16,7 +16,7 @@ export const HOST_PREFIX = 'host:'
 const DAY_MS = 24 * 3_600_000
 const HOST_LIFE_MS = 90 * DAY_MS
 
-/** A new key without a certificate. */
+/** A certificate object that has a new private key, and no certificate yet. */
 export function newKey(id: string): Certificate {
   const meta = { version: 0, createdAt: '', updatedAt: '' }
   return { kind: 'certificate', id, meta, keyPem: createKey(), certPem: '', issuer: '', expiresMs: 0, renewMs: 0 }
@@ -51,12 +51,15 @@ export function newHostCertificate(root: Certificate, host: string, { nowMs, ran
   return { ...key, certPem, expiresMs, renewMs: renewalMs(nowMs, expiresMs, random) }
 }
 
-/** Whether the cluster has signed the certificate while its clock was ahead. */
+/** Whether the certificate is not valid yet, because the cluster has signed it while the leader's clock was ahead. */
 export function isNotValidYet({ issuer, expiresMs }: Certificate, nowMs: number): boolean {
   return issuer === '' && nowMs < expiresMs - HOST_LIFE_MS - BACKDATE_MS
 }
 
-/** Renews at two thirds of the lifetime, with some jitter, so that certificates issued together are not all renewed at once. */
+/**
+ * When to renew a certificate: at two thirds of its lifetime, with some jitter, so that certificates issued together are not all renewed at
+ * once.
+ */
 export function renewalMs(issuedMs: number, expiresMs: number, random: Random): number {
   return Math.floor(issuedMs + (expiresMs - issuedMs) * (2 / 3 - random.float() / 50))
 }

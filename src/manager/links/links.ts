@@ -13,7 +13,7 @@ import { MAX_MESSAGE_LENGTH, type NodeCommands, type OpenCommand } from './node-
 /** After a link has timed out or broken, the pair of nodes uses the detour for this long. */
 const AVOID_MS = 600_000
 const MAX_DETOURS = 1_000
-/** With these errors, the detour through the leader would fail too. */
+/** The errors that mean that a node is unreachable, so that the detour through the leader would fail too. */
 const NODE_FAILURES: ReadonlySet<string> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
 
 /** `link` is the id that commands use for the link. `detour` is the reason why there is no link. */
@@ -80,8 +80,8 @@ export class Links {
     try {
       return await work({ detour: detour.reason }, signal)
     } finally {
-      // Extend the detour by the transfer's duration. Otherwise a long move would try the failed link again just when its tasks have
-      // stopped.
+      // Avoid the link for as much longer as the transfer took. Otherwise a long volume move would retry the failed link for its last pass,
+      // while the volume's tasks are stopped.
       detour.avoidUntilMs += clock.nowMs() - startMs
     }
   }
@@ -115,7 +115,10 @@ export class Links {
     return detour
   }
 
-  /** A recorded failure applies only while this value is unchanged: the same port, and no node has restarted or changed its address. */
+  /**
+   * A text that changes when the transfer port changes, or when one of the nodes restarts or gets another address. A failed link is avoided
+   * only while this text stays the same.
+   */
   #circumstances(nodeIds: readonly string[]): string {
     const nodes = nodeIds.toSorted().map((id) => this.#options.view.get('node', id))
     return [this.#port(), ...nodes.flatMap((node) => [node?.status.address, node?.readySince])].join()
@@ -200,9 +203,9 @@ function problemOf({ node }: End, { problem }: { readonly problem: unknown }): s
 // behind the data of a slow reader, and it gets through where only large packets are lost.
 
 /**
- * A link is stalled after this many reports in a row without progress. Reports are counted instead of seconds, so that a stalled node or
- * leader is not mistaken for a stalled link. Together they must take less time than a volume copy may pause containers by default, or the
- * copy would fail as too slow first.
+ * A link is stalled after this many reports in a row without progress. Both nodes regularly report how many bytes they have sent and
+ * received. Reports are counted instead of seconds, so that a stalled node or leader is not mistaken for a stalled link. This many reports
+ * must take less time than a volume copy may pause containers by default, or the copy would fail as too slow before the stall is detected.
  */
 const STALLED_REPORTS = 3
 

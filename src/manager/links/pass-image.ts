@@ -1,4 +1,4 @@
-// Lets one node send an image's archive to another node's engine.
+// Sends an image from one node's engine to another's, over a direct link if possible.
 
 import type { PlanJson } from '../../api/images/commands.ts'
 import { LINK_BROKEN } from '../../api/links/commands.ts'

@@ -24,7 +24,7 @@ export interface Decision {
   readonly transactions: readonly Transaction[]
   /** wall time at which the key is reconciled again, even without an event */
   readonly requeueAtMs?: number | undefined
-  /** what to log once all transactions are applied */
+  /** The log message that the loop writes once all transactions are applied. */
   readonly done?: { readonly message: string; readonly fields: Readonly<Record<string, unknown>> }
 }
 
@@ -40,11 +40,14 @@ export interface Controller {
   /** true: `affected` also gets the events of audit records, which are half of all events while users write */
   readonly watchesAudit?: boolean
   /**
-   * Yields all keys that a new leader has to reconcile, and undefined where the loop may pause. Resets the state that the controller has
-   * kept from an earlier term.
+   * Yields all keys that a new leader has to reconcile, and undefined where the loop may pause. It must also reset the state that the
+   * controller has kept from an earlier term.
    */
   start(view: StoreView): Iterable<string | undefined>
-  /** For a controller with work outside the store: `wake` makes the loop reconcile a key. */
+  /**
+   * Gives the controller the function `wake`, which makes the loop reconcile a key. A controller needs it if its work can end without a
+   * store event.
+   */
   attach?(wake: (key: string) => void): void
   /** Returns the keys that an event concerns. Called while the store applies an entry, so it must be fast and must not throw. */
   affected(event: StoreEvent, view: StoreView): Iterable<string>

@@ -121,7 +121,10 @@ export class KeyedLoop {
     }
   }
 
-  /** Called within `Store.apply`, which must not fail. If the controller throws an error, the loop reconciles all keys again. */
+  /**
+   * Queues the keys that the events concern. This runs within `Store.apply`, which must not fail. So if the controller throws an error, the
+   * loop reconciles all keys again.
+   */
   #hear(events: readonly StoreEvent[]): void {
     const { controller, view, log } = this.#options
     try {

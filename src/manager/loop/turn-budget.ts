@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/time/clock.ts'
  * milliseconds.
  */
 const SLICE_MS = 8
-/** While other work has priority, the loops get one slice in this time. */
+/** While other work has priority, the loops may work for only one SLICE_MS in each period of this length. */
 const YIELDING_MS = 150
 
 export class TurnBudget {

@@ -1,10 +1,13 @@
 // Calculates the end of waits that begin at a stored time. An earlier leader may have stored the time, and its clock may have been ahead.
-// If the stored time lies in the future, a delay counts as over, because it could otherwise last for hours. A time limit begins again.
+// If the stored time lies in the future, the wait could last for hours. So a delay then counts as over, and a time limit begins again.
 
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import type { ReconcileContext } from './controller.ts'
 
-/** A time limit that expired more than this long before `steadySinceMs` starts again, because no leader watched it or a clock is wrong. */
+/**
+ * A time limit starts again if it seems to have expired this long before this manager became the leader or its clock was set
+ * (`steadySinceMs`). Either the cluster had no leader meanwhile, or a clock was wrong.
+ */
 const UNWATCHED_MS = 3_600_000
 /** After a long stall of the leader, workers need up to this time to connect again and report. */
 const CATCH_UP_MS = 10_000

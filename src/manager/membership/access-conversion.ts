@@ -6,7 +6,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { newUser, relabelled } from '../rbac/users.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 
-/** How many users one transaction creates. This is well below the maximum number of changes in a transaction. */
+/** The most users that one transaction creates; well below the limit of changes in a transaction. */
 const USERS_AT_ONCE = 100
 
 export class AccessConversion implements Controller {

@@ -14,7 +14,7 @@ export interface AwaitLeaderOptions {
 }
 
 const RETRY_MS = 1000
-/** A frozen manager must not keep this one from asking the next. */
+/** The time limit for one manager's answer, so that a manager that hangs does not keep the others from being asked. */
 const ANSWER_TIMEOUT_MS = 10_000
 
 /** Resolves when a leader has answered, or `signal` aborts. */
@@ -29,7 +29,7 @@ export async function awaitLeader(options: AwaitLeaderOptions, signal: AbortSign
   })
 }
 
-/** @returns the leader's address, if a follower has named it */
+/** @returns 'leads' if `target` is the leader; the leader's address if `target` has named it; otherwise undefined */
 async function ask(
   { refresh, clock }: AwaitLeaderOptions,
   target: ManagerAddress,

@@ -30,7 +30,7 @@ export function admitLevel(view: StoreView, featureLevel: number): Transaction {
   )
 }
 
-/** Always checks the whole cluster, so the loop has a single key. */
+/** This controller always checks the whole cluster, so it has a single key. */
 export class FeatureLevel implements Controller {
   readonly name = 'feature level'
 

@@ -10,7 +10,7 @@ import { isLive, mayRun } from '../tasks/slots.ts'
 import { updated } from '../volumes/binding.ts'
 import { hasLastingSlot, trackedMounts } from '../volumes/volume-users.ts'
 
-/** @param id different for each restore */
+/** @param id the id of the new history; different for each restore */
 export function newHistory(view: StoreView, id: string): readonly Transaction[] {
   const cluster = view.cluster()
   if (!cluster) return []

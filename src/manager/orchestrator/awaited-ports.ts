@@ -12,7 +12,7 @@ import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 import type { ServiceTies } from './service-ties.ts'
 
 /**
- * Tasks whose listening ports are known, to serve as models for a new task. Those in `moved` and `bySlot` have the service's current
+ * Tasks whose listening ports are known, to serve as models for a new task. The tasks in `moved` and `bySlot` have the service's current
  * container spec.
  */
 interface Listeners {
@@ -76,7 +76,10 @@ export class AwaitedPorts {
     return isSame
   }
 
-  /** If the new spec replaces one of these ports by another, the task is expected to listen on the new port. */
+  /**
+   * Adapts the model task's ports to the new spec: if that spec publishes or routes another port in place of one of them, the new port is
+   * expected.
+   */
   #followingSpec(model: Task, ports: readonly number[]): readonly number[] {
     const { spec, specVersion } = this.#service
     if (model.specVersion === specVersion) return ports
@@ -95,7 +98,7 @@ export class AwaitedPorts {
 
 /**
  * The ports that the task's successor should wait for. A task that never counted as running passes on the ports that it waited for. A task
- * that never listened passes on only those of them that are published.
+ * that ran but never listened passes on only the published ones among the ports that it waited for.
  */
 function portsOf({ status, awaitedPorts, endpoint }: Task): readonly number[] | undefined {
   const { state, listeningPorts, container } = status

@@ -14,7 +14,10 @@ import type { ServicePlan } from './service-plan.ts'
 
 /** After this time without progress, the remaining replicas stop anyway. A drain must end even if the service starts on no other node. */
 const DEADLINE_MS = 5 * 60_000
-/** Polling interval: any task of the service may let the next replica move, and most task changes trigger no reconciliation. */
+/**
+ * How often a drain is checked. A change of any task of the service may let the next replica move, but most such changes trigger no
+ * reconciliation.
+ */
 const LOOK_MS = 1_000
 
 interface Move {
@@ -59,7 +62,7 @@ function isComing({ live }: StandingSlot): boolean {
   return !live.some(serves) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
 }
 
-/** Whether the task has replaced another and is no longer starting. If its slot does not serve, the task has failed or takes no traffic. */
+/** Whether the task was created by a restart and is past its start: it runs or has ended. */
 function isNewcomer(task: Task): boolean {
   return task.origin?.kind === 'restart' && !isStarting(task)
 }

@@ -52,7 +52,7 @@ export function handOver(plan: ServicePlan, old: readonly Task[], successor: Tas
   return [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs), ...plan.portsFor(successor) })]
 }
 
-/** Stops a task that its slot does not need. A successor that has only waited for its turn is removed, not kept as history. */
+/** Stops a task that its slot does not need. If the task is a successor that never got to start, it is removed, and not kept as history. */
 export function dismiss(plan: ServicePlan, task: Task): readonly Change[] {
   return plan.stop(task, isBeforeTurn(task) && !hasEnded(task) ? 'remove' : 'shutdown')
 }

@@ -70,8 +70,8 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
 }
 
 /**
- * Keeps a slot from getting several successors. The tasks in `delayed` have failed during their restart delay. The one whose delay ends
- * first gets a successor then, unless the slot already has a working task. The others are stopped.
+ * Keeps a slot from getting several successors. The tasks in `delayed` have failed during their restart delay. Only the one whose delay
+ * ends first is kept, to get a successor at that time, unless the slot already has a working task. The others are stopped.
  * @returns whether any task is stopped
  */
 function waitForOne(plan: ServicePlan, slot: Slot, delayed: readonly Task[], succeeded: boolean): boolean {
@@ -99,7 +99,7 @@ function makesNeedless(plan: ServicePlan, task: Task): boolean {
 }
 
 interface Condition {
-  /** a job's task that has completed */
+  /** True if the task belongs to a job and has completed. */
   readonly done: boolean
   readonly ended: boolean
   readonly lostNode: boolean
@@ -200,7 +200,7 @@ function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
   return `task ${task.id} ${task.status.state}${error ? `: ${error}` : ''}`
 }
 
-/** Whether the task may still be running, and its node or, during a shutdown, the node's swarmd-net can report its end. */
+/** Whether the task may still be running, and its end will be reported: by its worker or, while its machine shuts down, by swarmd-net. */
 function isStopping(plan: ServicePlan, task: Task): boolean {
   const node = plan.node(task.nodeId)
   return mayRun(task) && (!isDown(node) || node?.stoppingTaskIds?.includes(task.id) === true)
@@ -227,7 +227,7 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
     return true
   }
   if (awaitsTurn(slot, task)) return takeOverMove(plan, slot, task)
-  // The old task has ended by itself, or somebody else has stopped it.
+  // The successor need not wait for its turn any more: the old task has ended by itself, or something else has stopped it.
   if (isBeforeTurn(task)) {
     plan.add(...handOver(plan, [], task))
     return true
@@ -245,7 +245,10 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
   return true
 }
 
-/** An update, a rebalancing and a volume move may each have created a successor at the same time. Only one of them may start. */
+/**
+ * Whether another successor in the slot starts in place of this task. An update, a rebalancing and a volume move may each have created one
+ * at the same time, and only one may start.
+ */
 function isSecondSuccessor(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const isAhead = (other: Task): boolean =>
     isStarting(other) && standsInFor(plan, other) && (other.desiredState !== 'ready' || isOlder(task, other))

@@ -150,7 +150,7 @@ function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean 
 
 /**
  * Yields the task's service if the change requires a decision. Most changes require none, such as the task's assignment or the pull of its
- * image. They matter only if an old task keeps running until this one is prepared.
+ * image. Such changes matter only if an old task keeps running until this one is prepared.
  */
 function* taskConcerns(old: Task | undefined, next: Task | undefined, view: StoreView): Iterable<string> {
   if (!next) {

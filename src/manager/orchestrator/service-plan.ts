@@ -103,7 +103,7 @@ export class ServicePlan {
     return old ? nextImageOn(old, this.service, this.node(old.nodeId)) : 'unknown'
   }
 
-  /** Whether the service is meant to complete once, see migrations.ts. */
+  /** Whether the service is a migration, which must run once and to completion (tasks/migrations.ts). */
   get isMigration(): boolean {
     return isMigration(this.#view, this.service)
   }
@@ -116,7 +116,7 @@ export class ServicePlan {
     return !task.standsFor && isRunningMigration(this.#view, task)
   }
 
-  /** Whether an update has to wait for the task's end before it can replace it. */
+  /** Whether the task is a running migration with an outdated spec. An update can replace it only after it has ended. */
   isOutdatedMigration(task: Task): boolean {
     return this.#dirty.has(task, this.node(task.nodeId)) && this.isRunningMigration(task)
   }

@@ -1,5 +1,5 @@
 // Predicts whether the successor of a running task would get a node, so that no task is stopped without a replacement. It uses the
-// scheduler's own filters. When unsure, it answers yes: resources count as free if a task is about to release them.
+// scheduler's own filters. In doubt it predicts that the successor fits: resources count as free if a task is about to release them.
 
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
@@ -13,7 +13,8 @@ import { newTask } from './new-task.ts'
 import type { VolumeTies } from './service-ties.ts'
 
 /**
- * Create one instance per service and pass. It reserves the resources of each successor that fits, so that no two count on the same ones.
+ * Create one instance per service and pass. It reserves the resources of each successor that fits, so that two successors do not count on
+ * the same resources.
  */
 export class SuccessorRoom {
   readonly #view: StoreView

@@ -11,7 +11,7 @@ import { keptIterations } from '../tasks/job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isOlder, newest } from '../tasks/slots.ts'
 
-/** the maximum number of changes in a transaction */
+/** The most tasks that one pass removes. It is the limit of changes in a transaction. */
 const MAX_REMOVALS_PER_LOOK = 200
 
 interface SlotKey {
@@ -50,7 +50,7 @@ export class TaskReaper implements Controller {
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
     const { old, new: next } = event
     if (next?.kind === 'task') {
-      // A slot's first task cannot exceed the history limit.
+      // A new task may push its slot over the history limit, unless it is the slot's first task.
       const mayAddHistory =
         old?.kind !== 'task'
           ? view.tasksOfSlot(next.serviceId, next.slot).length !== 1

@@ -1,5 +1,6 @@
 // Counts the failures of an update's tasks, and pauses the update or rolls it back if there are too many. A failure within a task's monitor
-// period counts at once. Later failures count only once there are two, because a single one may have nothing to do with the new version.
+// period counts at once. Failures after that period count only from the second one on, because a single one may have nothing to do with the
+// new version.
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { slotCondition } from '../../api/convergence/slot-condition.ts'

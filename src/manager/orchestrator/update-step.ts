@@ -44,7 +44,7 @@ export class UpdateStep {
   readonly #settings: UpdateSettings
   readonly #runId: string
   readonly #progressDeadlineMs: number | undefined
-  /** a new task that is down; while there is one, no serving task may stop */
+  /** A new task that is down, if there is one. As long as there is, the update stops no task that serves. */
   readonly #holder: Task | undefined
   readonly #startable: StandingSlot[] = []
   /** old tasks whose successor only waits for its turn */
@@ -55,7 +55,7 @@ export class UpdateStep {
   /** number of slots whose successor is prepared beside the old task; limited by `parallelism` too */
   #preparing = 0
   #unsettled = 0
-  /** why the first slot that keeps its old task cannot get a new one */
+  /** Why a slot keeps its old task: its successor would get no node or no image. Only the first such reason is kept. */
   #lack: Obstacle | undefined
 
   constructor(plan: ServicePlan, slots: readonly StandingSlot[]) {

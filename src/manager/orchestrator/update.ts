@@ -59,7 +59,7 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   }
   const withinMs = progressDeadlineMs(service.spec.Labels)
   const lacksNode = obstacle.kind === 'node'
-  // The text says "waits" only if no node fits, and "holds" otherwise. Older clients take "waits" to mean that no node fits, and give up.
+  // The status message says "waits" only if no node fits, and "holds" otherwise, because older clients give up when they read "waits".
   const message = lacksNode ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
   const since = waitsFor === obstacle.kind || waitsFor === undefined ? waitsSince : undefined
   if (since !== undefined && withinMs !== undefined && endOfWatch(parseTime(since), withinMs, plan) <= nowMs) {

@@ -15,7 +15,7 @@ import { NodeRanking } from './node-ranking.ts'
 import { spreadOver } from './placement.ts'
 import { tasksInSlotOf } from './slot-room.ts'
 
-/** Each ranking takes about 0.5 MB with 5,000 nodes, and must be notified of every change. */
+/** The most node rankings that are cached. Each takes about 0.5 MB with 5,000 nodes, and must be notified of every change. */
 const MAX_RANKINGS = 32
 
 export class ClusterMap {
@@ -70,7 +70,10 @@ export class ClusterMap {
     return ranking
   }
 
-  /** Counts a proposed assignment until `confirm` is called. */
+  /**
+   * Adds a task whose assignment is proposed to its node, so that its resources count as used. Call `confirm` when the proposal is
+   * answered.
+   */
   propose(task: Task): void {
     this.#nodes.get(task.nodeId)?.put(task)
     this.#changed(task.nodeId)

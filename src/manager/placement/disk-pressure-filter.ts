@@ -1,4 +1,4 @@
-// A node that is short of disk space gets no tasks of other slots, but may still get the next task of a slot that it already has.
+// A node that is short of disk space gets no new replicas, but may still get the next task of a slot that already runs there.
 
 import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { Node, Task } from '../../api/objects.ts'
@@ -27,7 +27,10 @@ export function isHomeOf(view: StoreView, task: Task, nodeId: string): boolean {
   return newest(slot.filter((one) => one.serviceId === task.serviceId && wasAssigned(one)))?.nodeId === nodeId
 }
 
-/** Having a `nodeId` is not enough: a task of a global service or a rebalancing has one before it is assigned. */
+/**
+ * Whether the scheduler has assigned the task to a node. Its `nodeId` does not show that: a task of a global service or a rebalancing has
+ * one before it is assigned.
+ */
 export function wasAssigned(task: Task): boolean {
   const { state, container } = task.status
   return (

@@ -20,9 +20,9 @@ export interface Filter {
   explain(nodes: number): string
   /** the reason for a refusal, such as "disk pressure": the text of `explain` without the number of nodes */
   readonly what: string
-  /** for a refused node: the cause that the node itself has reported */
+  /** For a node that the filter refuses, returns the cause that the node itself has reported. */
   reason?(info: NodeInfo): string
-  /** for a refused node: the exact obstacle, for `swarmctl why` */
+  /** For a node that the filter refuses, tells `swarmctl why` exactly what the node lacks. */
   detail?(info: NodeInfo): string
   /** true if a refused node may pass after a task has ended; false if only a change of the node itself can help */
   readonly dependsOnTasks: boolean
@@ -297,7 +297,7 @@ export class Tally {
     return copy
   }
 
-  /** @param refusing undefined for a node that fits */
+  /** @param refusing the first filter that refuses the nodes; undefined if they pass all filters */
   add(refusing: Filter | undefined, nodes = 1): void {
     this.nodes += nodes
     if (refusing) this.#refused.set(refusing.what, this.refusedBy(refusing) + nodes)
@@ -341,7 +341,6 @@ export interface Explanation {
   readonly dependsOnTasks: boolean
 }
 
-/** Explains why no node fits. */
 export function explain(filters: readonly Filter[], nodes: Iterable<NodeInfo>): Explanation {
   const all = [...nodes]
   const tally = new Tally()

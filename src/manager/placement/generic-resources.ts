@@ -30,7 +30,7 @@ export class FreeGenericResources {
     }
   }
 
-  /** Makes `choose` prefer the named resources in `given`, if they are free. */
+  /** Makes `choose` pick the named resources in `given` before others, if they are free. */
   preferring(given: GenericResources): this {
     for (const { NamedResourceSpec: named } of given) {
       if (named?.Kind && named.Value) this.#preferred.add(`${named.Kind}=${named.Value}`)
@@ -66,7 +66,7 @@ export class FreeGenericResources {
   }
 }
 
-/** The resources that are enough to satisfy each of the lists in turn: all named resources, and the highest quantity of each kind. */
+/** The resources that cover any one of the lists: all named resources, and the highest quantity of each kind. */
 export function largestOf(lists: readonly GenericResources[]): GenericResources {
   const most = new Map<string, number>()
   for (const list of lists) {

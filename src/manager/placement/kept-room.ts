@@ -28,7 +28,7 @@ export function keepsRoom(view: StoreView, task: Task): boolean {
   const slot = tasksInSlotOf(view, task)
   const coming = slot.filter((other) => isLive(other) && !hasEnded(other))
   if (coming.some(occupiesNode)) return false
-  // The orchestrator has not decided about a restart yet, or waits for the restart delay.
+  // If the ended task was not told to stop, the orchestrator has not decided about its restart yet, or waits for the restart delay.
   if (isLive(task)) return true
   const successor = newest(coming)
   if (!successor || !mayKeepRoom(successor)) return false
@@ -51,7 +51,7 @@ function asksForMore(successor: Task, task: Task): boolean {
   )
 }
 
-/** Before the allocator has processed a task, its ports are only in its spec. */
+/** The task's host-mode ports. Until the allocator has processed the task, they are read from its endpoint's spec. */
 function askedPorts({ endpoint }: Task): readonly string[] {
   if (!endpoint || endpoint.ports.length > 0) return hostPortsOf({ endpoint })
   return hostPortsOf({ endpoint: { ...endpoint, ports: endpoint.spec.Ports ?? [] } })

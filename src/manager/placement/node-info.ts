@@ -41,7 +41,7 @@ function add<K>(counts: Map<K, number>, key: K, by: number): void {
   else counts.set(key, sum)
 }
 
-/** What a node has left for a task. */
+/** The resources that a node has free for a task. */
 export interface Room {
   readonly freeNanoCpus: number
   readonly freeMemoryBytes: number
@@ -75,7 +75,10 @@ export class NodeInfo implements Room {
     return this.#active
   }
 
-  /** The number of other nodes to which this node's tunnels are broken. One counts as 0, because the fault may be at the other end. */
+  /**
+   * The number of other nodes to which this node's overlay tunnels are broken. A single one is ignored, because the fault may be at its
+   * end.
+   */
   get cutPeers(): number {
     const paths = this.node.dataPath?.brokenPaths
     const count = paths ? new Set(paths.map(({ nodeId }) => nodeId)).size : 0
@@ -140,7 +143,7 @@ export class NodeInfo implements Room {
     }
   }
 
-  /** Adds or replaces a task. @returns false if all sums are as before, as after a new status */
+  /** Adds or replaces a task. Returns false if the node's sums stay the same, as they do after most status changes. */
   put(task: Task): boolean {
     const old = this.#tasks.get(task.id)
     if (old && countsAlike(old, task)) return false

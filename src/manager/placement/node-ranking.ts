@@ -5,14 +5,14 @@ import { type Filter, firstRefusing, Tally } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
 import type { Spread } from './placement.ts'
 
-/** A subset of the nodes. Placing tasks on these has the same result as placing them on all nodes. */
+/** The best candidates for a placement. Placing tasks on these nodes has the same result as placing them on all nodes. */
 export interface Shortlist {
   readonly nodes: Iterable<NodeInfo>
   /** how many of the remaining nodes, those not in `nodes`, fit or are refused by each filter */
   readonly tally: Tally
 }
 
-/** A node as it was when it was ranked. */
+/** A node with the values that it had when it was ranked. */
 interface Entry {
   readonly info: NodeInfo
   readonly id: string
@@ -113,7 +113,7 @@ function isSame(a: Entry, b: Entry): boolean {
   return a.info === b.info && byRank(a, b) === 0 && a.refusing === b.refusing && a.group === b.group
 }
 
-/** The order of placement.ts, for nodes on which the service has neither tasks nor failures. */
+/** Compares two nodes as placement.ts does, for nodes on which the service has neither tasks nor failures. */
 function byRank(a: Entry, b: Entry): number {
   return a.cutPeers - b.cutPeers || a.active - b.active || (a.id < b.id ? -1 : Number(a.id > b.id))
 }

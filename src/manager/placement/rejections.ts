@@ -6,7 +6,7 @@ import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOlder, newest } from '../tasks/slots.ts'
 
-/** A task stores at most this many nodes, the most recent ones. */
+/** A task stores at most this many nodes that have rejected its spec; it keeps the most recent ones. */
 export const MAX_REJECTING_NODES = 32
 
 export interface Rejections {
@@ -61,8 +61,8 @@ export function withRejections(view: StoreView, task: Task): Task {
 
 /**
  * The nodes to retry when all suitable nodes have rejected the slot's tasks, least recently tried first. Only every second attempt uses
- * this list, which finds a single node that has been repaired. For the other attempts the list is empty and the task is spread normally,
- * which is right if the cause was the same on all nodes.
+ * this list, in order to find a node that has been repaired. For the other attempts the list is empty and the task is spread normally,
+ * which is better if the cause, such as a registry outage, has ended on all nodes.
  */
 export function nodesToRetry({ rejections }: Task): readonly string[] {
   return rejections && rejections.repeats % 2 === 1 ? rejections.nodeIds : []

@@ -1,5 +1,5 @@
 // The resources that one slot uses on a node. A successor that starts only after its predecessor has ended reuses its resources, so the two
-// together count as the larger one.
+// tasks together reserve only as much as the larger of them.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
@@ -21,7 +21,7 @@ export interface SlotRoom {
 const NO_ROOM: SlotRoom = { nanoCpus: 0, memoryBytes: 0, generic: [], replicas: 0 }
 
 /**
- * The resources that a slot uses on a node. An ended task counts only while it is the slot's newest there (see kept-room.ts).
+ * The resources that a slot uses on a node. An ended task counts only while it is the slot's newest task on that node (see kept-room.ts).
  * @param given the tasks of one slot on one node
  */
 export function slotRoom(given: readonly Task[]): SlotRoom {
@@ -71,7 +71,7 @@ export function tasksInSlotOf(view: StoreView, task: Task): readonly Task[] {
   return task.nodeId ? view.tasksOfNode(task.nodeId).filter((other) => slotKey(other) === slotKey(task)) : []
 }
 
-/** Unique among the slots on one node. A plain container has a slot of its own. */
+/** A key for the task's slot that is unique among the slots on one node. A plain container counts as a slot of its own. */
 export function slotKey({ id, serviceId, slot }: Task): string {
   return serviceId ? `${serviceId}/${slot}` : id
 }

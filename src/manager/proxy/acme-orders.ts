@@ -1,5 +1,5 @@
-// The leader's loop that orders and renews certificates at the ACME server. Each order and each failure is in the
-// store, so the next leader continues the order, or waits as long as this one would have.
+// The leader's loop that orders and renews certificates at the ACME server. Orders and their failures are stored, so that the next leader
+// continues an open order and keeps the back-off after a failure.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { AcmeSettings } from '../../api/http/acme-settings.ts'
@@ -59,7 +59,7 @@ export class AcmeOrders {
     }
   }
 
-  /** Returns the time until the next order is due. */
+  /** Starts the orders that are due, and returns the time until the next one is. */
   #startDue(scope: Scope): number {
     const { view, clock } = this.#options
     let waitMs = LONGEST_WAIT_MS
@@ -151,7 +151,10 @@ export class AcmeOrders {
   }
 }
 
-/** The ACME server may send its challenge to any node, and counts failures. So orders wait until every proxy can answer it. */
+/**
+ * Whether every proxy can answer an HTTP challenge. Orders wait for that, because the ACME server may reach any node, and limits failed
+ * validations.
+ */
 function answersChallenges(view: StoreView): boolean {
   const account = view.get('certificate', ACCOUNT_ID)
   const nodes = proxyNodes(view)

@@ -16,7 +16,7 @@ import {
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 
-/** Creating a certificate blocks the leader for a few milliseconds. */
+/** The most certificates that one pass changes, because creating one blocks the leader for a few milliseconds. */
 const CHANGES_AT_ONCE = 20
 /** Wake up at least this often, because timers do not notice when the wall clock is set. */
 const CLOCK_CHECK_MS = 30_000

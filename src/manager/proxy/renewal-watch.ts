@@ -16,7 +16,7 @@ import type { AcmeOrdersOptions } from './acme-orders.ts'
 
 const HOUR_MS = 3_600_000
 const ASK_AFTER_MS = { least: HOUR_MS, usual: 6 * HOUR_MS, most: 24 * HOUR_MS }
-/** The server is asked about a new certificate within this time. */
+/** The time between two checks of all certificates. So the ACME server is asked about a new certificate within this time. */
 const ROUND_MS = 10 * 60_000
 /** Pause between two requests, so that a thousand hosts do not cause a burst. */
 const PAUSE_MS = 200
@@ -61,7 +61,7 @@ export class RenewalWatch {
     }
   }
 
-  /** Returns the time until the next request. */
+  /** Asks the ACME server about one certificate and stores the new renewal time. Returns the delay before asking again. */
   async #ask(host: string, { id, issuer, certPem }: Certificate, signal: AbortSignal): Promise<number> {
     const { view, proposer, acme, clock, log } = this.#options
     const settings = acmeSettings(view.cluster()?.spec, issuer)

@@ -18,13 +18,13 @@ import { ACCOUNT_ID, thumbprintOf } from '../http/web-certificates.ts'
 import type { StoreEvent } from '../store/types.ts'
 import { hasEndpoints, isServing } from '../tasks/serving.ts'
 
-/** Each flush looks at every site, so changes within this time go out together. */
+/** Changes are collected for this long and then sent together, because finding the changed sites means deriving all of them. */
 const GATHER_MS = 20
 const SITES_PER_MESSAGE = 100
 
 export class SiteDispatch implements SiteFeed {
   readonly #options: SiteFeedOptions
-  /** the feature level of each worker that can run a proxy */
+  /** The sessions whose workers are new enough to run a proxy, each with its worker's feature level. */
   readonly #capable = new WeakMap<Session, number>()
   /** the sessions that have received all of `#sites`, and now need only changes */
   #current = new WeakSet<Session>()
@@ -118,7 +118,10 @@ export class SiteDispatch implements SiteFeed {
   }
 }
 
-/** Tasks decide where proxies run, which port a route has, and whether a canary gets requests. */
+/**
+ * Whether a proxy's task has come or gone, or a back end's task has begun or ceased to serve. That can change which nodes need the sites,
+ * which port a route has, and whether a canary gets requests.
+ */
 function changesTasks({ old, new: next }: StoreEvent): boolean {
   const [before, after] = [old, next].map((task) => {
     if (task?.kind !== 'task' || !task.httpRole) return false

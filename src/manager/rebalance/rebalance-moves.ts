@@ -1,6 +1,6 @@
 // Chooses the moves that spread a service's tasks as the scheduler would place them now: evenly over the values of the placement
 // preferences, then by the number of the service's tasks on each node, then by the number of all tasks on each node. A move is useful only
-// if the source has at least two tasks more than the target; with a smaller difference, the result would be equally uneven. Pure.
+// if the task's node has at least two tasks more than the target node; otherwise the result would be just as uneven. Pure.
 
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
@@ -35,8 +35,7 @@ export interface MoveRequest {
 interface Place {
   readonly values: readonly string[]
   /**
-   * one group of nodes for each placement preference: all nodes that have the same values for this preference and for
-   * those before it
+   * The groups that contain these nodes, one for each placement preference. With spreading by zone and rack: their zone, then their rack.
    */
   branches: readonly Branch[]
   /** of the nodes with a movable task, the node with the most tasks */
@@ -112,7 +111,7 @@ export class Balance {
     return { task, toNodeId: best.target.info.node.id, reason: decisive.text() }
   }
 
-  /** Includes the move in the distribution. */
+  /** Counts the task on the move's target node, and no longer on its present node. */
   begin({ task, toNodeId }: Move): void {
     this.#leave(task)
     this.#arrive({ ...task, id: `planned-${++this.#planned}` }, toNodeId)

@@ -1,4 +1,4 @@
-// What a rebalancing with `--volumes` does with a task's data.
+// Decides which volumes move with a task in a rebalancing with `--volumes`, and which tasks must stay with their data.
 
 import type { Rebalance, Service, Task, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
@@ -7,8 +7,8 @@ import { slotData } from '../volumes/slot-data.ts'
 import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
 
 /**
- * The volumes that move with the task. undefined if the task moves alone: other replicas keep using its volumes, or it joins replicas that
- * have volumes of the same names.
+ * The volumes that move with the task. Returns undefined if the task moves without them, because other replicas keep using them, or because
+ * replicas on the target node have volumes of the same names.
  */
 export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): VolumeGroup | undefined {
   const group = groupOfTask(view, task)
@@ -27,7 +27,7 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
 /**
  * Whether the task must stay on its node because of its data. That is so in three cases:
  * - It reads a volume that another service writes, so it stays with that writer.
- * - It is the replica with the oldest data. It must not leave that data behind, because a scale-down keeps this replica.
+ * - It is the replica with the oldest data. A scale-down keeps this replica, so it must stay with that data.
  * - Moving its volumes would take other tasks along, which would not balance the nodes.
  */
 export function isHeldByData(view: StoreView, task: Task): boolean {

@@ -28,8 +28,8 @@ const KEY = 'cluster'
  */
 const NO_PROGRESS_MS = 300_000
 /**
- * A rebalancing normally moves each task at most once. It ends after two moves per task plus this number, because something must then be
- * moving the tasks back.
+ * A rebalancing normally moves each task at most once. If it has made more than two moves per task plus this number, something else is
+ * moving the tasks back, and the rebalancing ends.
  */
 const SPARE_MOVES = 10
 

@@ -16,9 +16,7 @@ import { nextSteps } from './next-steps.ts'
 import { partialRelease } from './partial-release.ts'
 import type { StepWatches } from './step-watches.ts'
 
-/**
- * The minimum time between two writes of a release's progress, per step. It grows with the number of steps, because each write stores all.
- */
+/** The minimum time between two writes of a release's progress is this times its number of steps, because each write stores all steps. */
 const REST_MS_PER_STEP = 1
 /** Length limits for the steps' `reason` texts, so that a release fits into one transaction together with the next release. */
 const REASON_CHARACTERS = { each: 1_000, all: 100_000 }
@@ -61,7 +59,7 @@ export function applyRelease(
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
-  // Write the release too, so that the store refuses a later release that was planned without these changes.
+  // Write the release too. That raises its version, so the store refuses a new release that was planned before these changes.
   if (next.transactions.length > 0 && !isLate)
     return { transactions: [...next.transactions, [updateTo({ ...release, steps })]] }
 
@@ -78,8 +76,8 @@ export function applyRelease(
 }
 
 /**
- * Whether the release continues despite an outside change. It does if it would roll back on failure, and the change has only updated
- * services that the release leaves as they are.
+ * Whether the release continues despite an outside change. That is so if the release would roll back on failure, and the change concerns
+ * only services that the release does not change.
  */
 function outlastsChange(observation: Observation): boolean {
   const { release, services, rollsBack } = observation

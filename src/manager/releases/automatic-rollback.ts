@@ -1,4 +1,5 @@
-// Rolls back a failed release. It changes only the release's services, and keeps a scale that a user or an autoscaler has chosen.
+// Rolls back a failed release. The rollback changes only the release's services, and keeps numbers of replicas that a user or an autoscaler
+// has chosen.
 
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -104,7 +105,8 @@ function returnPoint(
       continue
     }
     if (!revision) return undefined
-    // A record of manual changes also contains specs that earlier deployments have left behind.
+    // A release that records manual changes also contains specs that earlier, failed deployments have left behind. Those are no user's
+    // choice.
     const deployed = since
       .slice(0, at)
       .flatMap((one) => (one.asker && stepIn(one) && revisionIn(one)) || [])

@@ -48,7 +48,10 @@ export function cleanUpOf(view: StoreView, stack: string, ids: readonly string[]
   return cleanUp.length > 0 ? { cleanUp } : {}
 }
 
-/** Only the newest release cleans up, because the files of a later one may want the objects again. */
+/**
+ * Removes the objects that a live release has left unused. Only the stack's newest release does so, because a later one may need them
+ * again.
+ */
 export function cleanUpRelease(view: StoreView, stack: string, context: ReconcileContext): Decision {
   const release = view.releasesOf(stack).at(-1)
   if (release?.state !== 'live' || !release.asker || !release.cleanUp?.some(isWaiting)) return NOTHING

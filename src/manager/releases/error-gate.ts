@@ -33,7 +33,7 @@ export type ErrorVerdict =
   | { readonly kind: 'passed' }
   | { readonly kind: 'not-judged' | 'failed'; readonly reason: string }
 
-/** minimum sample size, for the old tasks and for the new ones */
+/** The 5xx rates are compared only if the old tasks and the new tasks have each got this many requests. */
 const MIN_REQUESTS = 20
 /**
  * The increase of the 5xx rate must be at least this many standard errors. The check runs every second, so a lower threshold would be
@@ -42,8 +42,8 @@ const MIN_REQUESTS = 20
 const MIN_DEVIATIONS = 3
 
 /**
- * By how much the step may raise its service's 5xx rate; undefined if the rate is not checked. A rollback is never checked, because it is
- * the remedy.
+ * By how much the step may raise its service's 5xx rate; undefined if the rate is not checked. A rollback is never checked, because nothing
+ * better could follow if it failed.
  */
 export function allowedIncrease(view: StoreView, release: Release, step: ReleaseStep): number | undefined {
   if (release.cause !== 'deploy' || step.action !== 'update') return undefined

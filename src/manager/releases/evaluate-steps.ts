@@ -42,7 +42,7 @@ export function overtakingChange(
     if (!service && (step.action !== 'create' || step.state === 'applied' || step.state === 'done'))
       return `the removal of service ${step.service}`
     if (!service || hasRolledBackItself(service)) continue
-    // A step that is still waiting would undo the outside change when it is applied.
+    // An outside change counts for a waiting step too, because applying the step would undo that change.
     const change = isApplied(release, step, service) ? differenceOf(service, revision) : changeSince(release, service)
     if (change === 'other') return `an update of service ${step.service}`
   }
@@ -105,8 +105,8 @@ export function inState(
 }
 
 /**
- * The services whose steps have failed or wait for a failed step. A step whose tasks wait for one of these services must fail too, or the
- * release would never end.
+ * The names of the services whose steps have failed or wait for a failed step. A step whose tasks wait for one of these services must fail
+ * too, or the release would never end.
  */
 function failedOrHeldBack({ view, release }: Observation): ReadonlySet<string> {
   const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))

@@ -64,7 +64,7 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
 
 type RouteVerdict =
   | { readonly kind: 'passed' }
-  /** The tasks may still start to listen. */
+  /** No task listens on the route's port yet, but there is still time. */
   | { readonly kind: 'waits'; readonly reason: string }
   | { readonly kind: 'failed'; readonly reason: string; readonly taskId: string }
 
@@ -85,7 +85,8 @@ function routeGate(view: StoreView, service: Service, before: readonly ServiceSp
   let verdict = PASSED
   for (const { route, port } of answeredRoutes(view, service, before)) {
     if (!current.every((task) => refuses(task, port))) continue
-    // In some services only one task listens, and the update may not have reached it.
+    // In some services only one replica listens. So while old tasks still serve, judge only if a new task was expected to listen on this
+    // port.
     if (current.length < serving.length && !current.some(({ awaitedPorts }) => awaitedPorts?.includes(port))) continue
     const { listeningPorts = [] } = first.status
     const instead =
@@ -141,7 +142,10 @@ function refuses({ status: { listeningPorts: ports } }: Task, port: number): boo
   return ports !== undefined && ports.length < LIMITS.listeningPorts && !ports.includes(port)
 }
 
-/** Whether the task has had enough time to listen. Each new port updates the task, so the time counts from the last new port. */
+/**
+ * Whether the task has had enough time to listen. The time counts from the task's last change, which is normally the report of its newest
+ * listening port.
+ */
 function hasSettled({ meta, status }: Task, nowMs: number): boolean {
   return ageMs(parseTime(meta.updatedAt), nowMs) >= (status.listeningPorts?.length ? MOVED_AFTER_MS : LISTEN_MAX_MS)
 }

@@ -22,13 +22,16 @@ export interface Draft
       >
     > {
   readonly id: string
-  /** all services of the stack */
+  /** The spec and registry login of each service of the stack. */
   readonly contents: readonly Content[]
 }
 
-/** A revision that no release uses is reused only up to this age. That is far below the age at which trim-history.ts removes it. */
+/**
+ * A revision that no release uses is reused only up to this age. It is far below the age at which trim-history.ts removes such a revision,
+ * so that the revision cannot vanish meanwhile.
+ */
 const FRESH_MS = 60_000
-/** Leaves room for the checks of the caller's rights and of the stack's exceptions. */
+/** The most changes in one transaction. It leaves room for the version checks that authorization adds. */
 const MAX_CHANGES = MAX_CHANGES_PER_ENTRY - 10
 
 /**

@@ -56,7 +56,8 @@ export function nextSteps(
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
     if (transactions.length >= MAX_WRITES_PER_LOOK) return step
     try {
-      // Build the write first, so that no `pre_start` step runs for a spec that would be refused afterwards.
+      // Build the service's transaction even if a `pre_start` job runs first. It throws for an invalid spec, so that no job runs for such a
+      // spec.
       const write = stepWrite(order.viewFor(step), release, step, current, context)
       transactions.push(hooks.kind === 'next' ? stepJobCreation(view, hooks.run, context.nowMs) : write)
       return step

@@ -37,7 +37,7 @@ export function obstaclesOf(
   if (holders.size === 0) return []
   return specs.flatMap((spec) => {
     const neededBy = spec.Name ?? ''
-    // What the remaining service already shares with a leaving one is no obstacle: they can share it a little longer.
+    // What the service already holds is no obstacle, even if a service that is to be removed holds it too: both can share it until then.
     const shared = heldBy(view, view.byName('service', neededBy))
     return [...claimsOf(view, spec)].flatMap(([key, claim]) =>
       shared.has(key) ? [] : (holders.get(key) ?? []).map((holder) => ({ ...claim, holder, neededBy })),

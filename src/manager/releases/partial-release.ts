@@ -21,7 +21,7 @@ export function partialRelease(view: StoreView, stack: string): string | undefin
   const earlier = history.filter(({ number }) => number < last.number)
   const named = last.steps.filter(({ action }) => action !== 'remove')
   const hasBegun = named.some(({ service }) => isAsIn(last, service) && !isAsIn(lastGood(history), service))
-  // A new spec that a user has given the service after the release failed counts as a repair, not as a missing change.
+  // Find the services that lack the release's change. One that a user has given a new spec since the release failed counts as repaired.
   const lacking = named.filter(({ service, action, state }) => {
     if (action === 'keep' || isAsIn(last, service)) return false
     if (!services.has(service)) return action === 'create' && state !== 'applied' && state !== 'done'

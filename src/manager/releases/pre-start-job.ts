@@ -1,4 +1,5 @@
-// Builds the job that runs one `pre_start` step. It resembles the service's tasks, but has nothing that would bring it traffic.
+// Builds the job that runs one `pre_start` step. The job's task resembles the service's tasks, but has no ports, routes or aliases, so that
+// it gets no traffic.
 
 import { createHash } from 'node:crypto'
 import { containerLabel } from '../../api/container-labels.ts'
@@ -30,13 +31,13 @@ export interface StepRun {
   readonly release: Release
   readonly revision: Revision
   readonly step: PreStartStep
-  /** undefined: the release creates the service */
+  /** The stored service; undefined if the release creates it. */
   readonly current: Service | undefined
   /** The services for which the job's task waits before it starts. */
   readonly dependencies: readonly Dependency[]
 }
 
-/** Every leader derives the same id, so the store refuses a second job for a step. */
+/** The id of the job for one `pre_start` step. Every leader derives the same id, so the store refuses a second job for that step. */
 export function stepJobId(releaseId: string, service: string, number: number): string {
   const hash = createHash('sha256').update(`${releaseId} ${service} ${number}`).digest('hex')
   return BigInt(`0x${hash}`).toString(36).slice(-ID_DIGITS)
@@ -92,7 +93,9 @@ function jobLabels({ release, revision, step, dependencies }: StepRun): Labels {
   }
 }
 
-/** The job reserves no resources, because the service's running task may have reserved all of the node that has the data. */
+/**
+ * The job's task spec. It reserves no resources, because the service's running task may have reserved all that the node with the data has.
+ */
 function jobTask(task: TaskSpec, step: PreStartStep, stack: string): TaskSpec {
   const { Hostname: _announced, Mounts, ...container } = stepContainer(task.ContainerSpec ?? {}, step)
   const { Reservations: _reserved, ...resources } = task.Resources ?? {}

@@ -15,7 +15,10 @@ import { isPaused } from '../tasks/update-run.ts'
 import { differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
 
 export interface PlannedSteps {
-  /** A step may be an `update` even if the spec is unchanged: it then runs a job again, or retries a service whose update has failed. */
+  /**
+   * One step for each service. A step may be an `update` even if the spec is unchanged: it then runs a job again, or retries a service
+   * whose update has failed.
+   */
   readonly steps: readonly ReleaseStep[]
   /** False if the deployment changes nothing. No release is stored then, and all steps are `keep`. */
   readonly makesRelease: boolean
@@ -50,7 +53,7 @@ export function plannedSteps(
   return { steps: [...removals, ...withJobs], makesRelease: true }
 }
 
-/** The steps from the present services back to earlier revisions. */
+/** The steps of a rollback, which take the stack's services back to the given revisions. */
 export function restoringSteps(
   view: StoreView,
   stack: string,

@@ -19,7 +19,7 @@ import { holdersIn } from './step-order.ts'
 type Holders = (step: ReleaseStep) => readonly ReleaseStep[]
 
 export interface RemovalOrder {
-  /** the steps for which a step waits */
+  /** Returns the steps that have to finish before the given step. */
   readonly holders: Holders
   /** Whether the step must wait for a removal that is due now. */
   yields(step: ReleaseStep): boolean
@@ -60,8 +60,8 @@ export function removalOrder(
     open.flatMap(({ service }) => revisions.get(service)?.spec ?? []),
   )
   const byNeed = groupBy(obstacles, ({ neededBy }) => neededBy)
-  // If a new service needs something from a removed one, treat its step as an update. It then waits for its dependencies before it is
-  // created, and not afterwards in the scheduler, so the old service stays until then.
+  // If a new service needs something from a removed one, treat its step as an update. The step then waits here for its dependencies, and
+  // not in the scheduler after its creation, so the old service keeps serving meanwhile.
   const byName = new Map(
     steps.map((step): [string, ReleaseStep] => [
       step.service,

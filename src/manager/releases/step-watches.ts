@@ -1,5 +1,5 @@
 // Evaluates the services of releases with the same code and texts that swarmctl uses while it waits for a service to converge. A new leader
-// starts watching from scratch, which can only delay the result.
+// starts its watches anew, which may delay a step's result but does not change it.
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
@@ -17,7 +17,7 @@ import { differenceOf, revisionsIn } from './history.ts'
 const LOOK_MS = 1_000
 /** A longer gap between two evaluations means a stall of the leader or a clock jump, and counts only as this much time. */
 const MAX_GAP_MS = 5_000
-/** An evaluation reads all tasks, so the pause between two evaluations grows with their number. */
+/** An evaluation reads all tasks of the service, so the pause between two evaluations grows with their number. */
 const REST_MS_PER_TASK = 0.5
 
 interface Watched {
@@ -32,7 +32,7 @@ interface Watched {
   nextLookMs: number
 }
 
-/** The watches of one release. */
+/** Holds a `ServiceWatch` for each service of one release. */
 export class StepWatches {
   readonly releaseId: string
   /** The watch of each service, by service id. */

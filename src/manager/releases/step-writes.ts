@@ -128,7 +128,7 @@ function withoutOldRun(view: StoreView, release: Release, service: Service): Ser
   return service.jobStatus || isOneShot ? withoutRun(service) : service
 }
 
-/** Keeps a scale that was set after the release was requested. */
+/** Returns `spec` with the service's current number of replicas, if a user has scaled the service after the release was requested. */
 function withLaterScale(release: Release, current: Service, spec: ServiceSpec): ServiceSpec {
   const { Mode } = current.spec
   return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec

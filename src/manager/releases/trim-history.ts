@@ -12,7 +12,9 @@ import { neededRevisions } from './new-release.ts'
 export const KEPT_RELEASES = 10
 /** A revision without a release is kept this long, because its release may be about to be stored. */
 const ORPHAN_MS = 600_000
-/** When a stack has no services left, its history is kept this long after its last release, so that a client can read how that ended. */
+/**
+ * When a stack has no services left, its history is kept this long after its last release, so that a client can read that release's result.
+ */
 const LAST_READ_MS = 60_000
 
 export function trimHistory(view: StoreView, stack: string, nowMs: number): Decision {

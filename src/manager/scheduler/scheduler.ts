@@ -3,7 +3,7 @@
 // A task that fits on no node shows the reason in Docker Swarm's words. It is tried again when a node changes or, if that could help, when
 // another task ends.
 //
-// New replicas usually skip that step, because the orchestrator asks for their nodes before it creates them (`withNodes`).
+// New replicas are usually never PENDING, because the orchestrator asks for their nodes before it creates them (`withNodes`).
 
 import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
@@ -57,7 +57,7 @@ export class Scheduler implements Controller {
   readonly name = 'scheduler'
   readonly #volumes: VolumePlacement
   readonly #map = new ClusterMap()
-  /** by service id: the assigned tasks in unanswered proposals */
+  /** For each service id, the tasks whose assignment to a node is proposed but not answered yet. */
   readonly #proposed = new Map<string, Pass['proposed']>()
   /** by service id: the tasks that `withNodes` has assigned in the orchestrator's unanswered proposals */
   readonly #creating = new Map<string, Pass['proposed']>()
@@ -101,7 +101,7 @@ export class Scheduler implements Controller {
       yield* emptied(this.#unplaced)
     } else if (event.objectKind === 'service') {
       const service = next ?? old
-      // Changed labels may have untied the service from its volumes, or changed its dependencies.
+      // After a change of its labels, the service may no longer wait for its volumes or for other services.
       if (this.#unplaced.has(event.id) || this.#dependent.has(event.id)) yield event.id
       if (service?.kind === 'service') yield* this.#awaited.of(service.spec.Name ?? '')
     } else if (event.objectKind === 'task') {
@@ -199,10 +199,7 @@ class Pass {
   readonly proposed = new Map<string, Task>()
   /** the volume names of the proposed tasks */
   readonly names = new Set<string>()
-  /**
-   * whether tasks are left without a node. undefined: none are left; true: they may fit when another task ends; false:
-   * they can fit only when a node changes
-   */
+  /** Set if tasks are left without a node: true if they may fit when another task ends, false if only a change of a node can help. */
   unplaced: boolean | undefined
   againAtMs: number | undefined
   /** `node/name` of each volume record that this pass has already changed */
@@ -313,7 +310,7 @@ class Pass {
     return tasks.flatMap((task) => this.#spread([task], filtersOfSlot(this.#view, task), short))
   }
 
-  /** Each slot has its own data, so such tasks are placed one by one. */
+  /** Places a task that mounts volumes. Such tasks are placed one by one, because each slot has its own data. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
     const names = this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name)
     // Wait for the other proposal, so that services that share a volume get the same node even if they are deployed together.
@@ -434,7 +431,10 @@ class Pass {
     this.#map.propose(proposed)
   }
 
-  /** A pass may change each volume record only once. Returns false, and schedules another pass, if one was already changed. */
+  /**
+   * Reserves volume records (`node/name`) for one change, because a pass may change each only once. If one of them is already reserved,
+   * returns false and schedules another pass.
+   */
   #reserve(places: readonly string[]): boolean {
     const isFree = !places.some((place) => this.#bound.has(place))
     if (isFree) for (const place of places) this.#bound.add(place)
@@ -469,7 +469,10 @@ function hasAddresses(task: Task): boolean {
   return task.attachments.some(({ addresses }) => addresses.length > 0)
 }
 
-/** Returns the ids and clears the set. The next pass adds a service again if it still waits, so later events need not yield it again. */
+/**
+ * Returns the ids and clears the set, so that further events do not queue the same services. `reconcile` adds a service again if it still
+ * waits.
+ */
 function emptied(serviceIds: Set<string>): readonly string[] {
   const all = [...serviceIds]
   serviceIds.clear()
@@ -481,8 +484,8 @@ function isWaiting(task: Task): boolean {
 }
 
 /**
- * Whether the scheduler has not tried to place the task yet. A waiting task that still has addresses also counts as new: an older leader
- * has left it so, and the next pass has to release them.
+ * Whether the scheduler has not tried to place the task yet. A waiting task that still has addresses also counts as new: an older version
+ * of swarmd did not release them, so the next pass has to.
  */
 function isNew(task: Task): boolean {
   return task.status.error === '' || hasAddresses(task)

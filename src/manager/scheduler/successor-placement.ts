@@ -41,7 +41,8 @@ function exchangesRoom(view: StoreView, successor: Task, volumes: VolumePlacemen
     predecessorsOf(view, task).length > 0
   if (!isStuck(successor)) return false
   let stuck: readonly Task[] = view.list('service').flatMap(({ id }) => view.tasksOfService(id).filter(isStuck))
-  // A successor that still fits nowhere keeps its predecessor running, whose resources the others then lack. So drop it and try again.
+  // A successor that still fits nowhere keeps its predecessor running, whose resources the others then lack. So leave such successors out,
+  // and check the rest again.
   while (stuck.length > 1 && stuck.some(({ id }) => id === successor.id)) {
     const fitting = fitWithoutPredecessors(view, stuck, volumes)
     if (fitting.length === stuck.length) return true

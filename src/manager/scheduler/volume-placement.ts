@@ -15,7 +15,7 @@ export interface VolumePlacement {
   readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
   /** What has to be stored together with the task's assignment to the node. */
   readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding
-  /** What has to be stored for a task that waits for its data. */
+  /** The changes that give a waiting task's slot a claim on the existing data that it waits for. */
   readonly claimFoundData: (view: StoreView, task: Task) => Pick<Binding, 'changes' | 'places'>
   /** Tells the user why a task waits for the volume. */
   readonly waitText: (view: StoreView, volume: Volume, obstacle: string, nowMs: number) => string
@@ -24,7 +24,7 @@ export interface VolumePlacement {
 export interface VolumeFilter extends Filter {
   /** the volumes that tie the task to nodes; those that no node can provide come first */
   readonly needed: readonly Volume[]
-  /** set if the task waits, but not for a specific volume */
+  /** Tells the user why the task waits, if it does not wait for one specific volume; otherwise undefined. */
   readonly waitText: string | undefined
   /** a node that already has data for a new slot; the task goes there if it fits */
   readonly preferredNodeId: string | undefined

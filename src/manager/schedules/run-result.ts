@@ -32,14 +32,16 @@ export function runResult(view: StoreView, stored: Service): RunEnd | undefined 
   return { outcome: 'succeeded' }
 }
 
-/** Whether a task of any run may still be running. Nobody reports the end of a task on a node that is down, so it does not count. */
+/** Whether a task of any run may still be running. A task on a node that is down does not count, because nobody would report its end. */
 export function hasWorkingTask(view: StoreView, { id }: Service): boolean {
   const works = (task: Task): boolean =>
     mayRun(task) ? !isDown(view.get('node', task.nodeId)) : isLive(task) && !hasEnded(task)
   return view.tasksOfService(id).some(works)
 }
 
-/** Describes the current run if a deployment has started it, in which case it is not in the job's history yet. Otherwise undefined. */
+/**
+ * Builds a record for the job's current run if a deployment has started it, because the job's history has none then. Otherwise undefined.
+ */
 export function deployedRun(view: StoreView, service: Service): JobRun | undefined {
   const { jobStatus } = service
   if (!jobStatus || jobStatus.isIdle || currentRun(service)) return undefined

@@ -1,6 +1,6 @@
-// Starts the runs of scheduled jobs, and records how runs end. Each decision is one update of the service, which holds the settled due times,
-// the history and the iteration together: so a new leader neither repeats a run nor loses one. The orchestrator then creates the tasks.
-// The controller's keys are service ids.
+// Starts the runs of scheduled jobs, and records how runs end. Each decision is one update of the service, which holds the last handled due
+// time, the history of runs and the job's iteration together. So a new leader neither repeats a run nor loses one. The orchestrator then
+// creates the tasks. The controller's keys are service ids.
 
 import type { Service } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -116,7 +116,7 @@ function concerns(view: StoreView, service: Service): boolean {
   return service.schedule !== undefined || openRun(service) !== undefined || isScheduled(view, service.spec)
 }
 
-/** @returns `service` itself if nothing changes */
+/** Returns the service after its passed due times were handled; the same object if nothing changes. */
 function decided(view: StoreView, service: Service, schedule: Schedule | undefined, times: Times): Service {
   const { nowMs } = times
   if (!schedule) return withRunEvaluated(view, switchedOff(service), times)
@@ -149,7 +149,7 @@ function withKey(view: StoreView, service: Service, schedule: Schedule, nowMs: n
   return withState(service, { key, settledMs: Math.max(service.schedule?.settledMs ?? 0, Math.min(writtenMs, nowMs)) })
 }
 
-/** A job that gets its first schedule may still be in the run that a deployment has started. */
+/** Adds the run that a deployment has started to the job's history. Such a run exists if the job has just got its first schedule. */
 function withDeployedRun(view: StoreView, service: Service): Service {
   const run = deployedRun(view, service)
   if (!run) return service

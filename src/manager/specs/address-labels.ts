@@ -1,6 +1,6 @@
-// Checks service labels with addresses: addresses of published ports, and static addresses on networks. When other
-// clients remove a port or a network, they leave its label behind. Such a label has no effect and must not block an
-// update, so only changed labels are checked.
+// Checks service labels with addresses: addresses of published ports, and static addresses on networks. When a client other than swarmctl
+// removes a port or a network, it leaves the label for it behind. Such a label has no effect and must not block an update, so only changed
+// labels are checked.
 
 import type { Service } from '../../api/objects.ts'
 import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX } from '../../api/publish-addresses.ts'
@@ -29,7 +29,6 @@ export function addressLabelsProblem(view: StoreView, spec: ServiceSpec, current
   return publishProblem(spec, given) ?? staticProblem(view, spec, given, current)
 }
 
-/** The labels that are new or have a new value. */
 function newLabels(spec: ServiceSpec, current: Service | undefined): Labels {
   const known = current?.spec.Labels ?? {}
   return Object.fromEntries(Object.entries(spec.Labels ?? {}).filter(([label, value]) => known[label] !== value))

@@ -1,4 +1,4 @@
-// The objects and images that releases need besides their specs. Clean-ups keep them, so that a rollback finds them.
+// Lists the networks, secrets, configs and images that the stored releases refer to. Clean-ups keep them, so that a rollback finds them.
 
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision } from '../../api/objects.ts'

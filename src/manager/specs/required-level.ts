@@ -1,4 +1,5 @@
-// Refuses a setting while a manager is too old for it. Only new and changed labels count, so that a stored label never blocks a command.
+// Refuses a setting while a manager is too old for it. Only new and changed labels are checked, so that a stored label never blocks a
+// command.
 
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster } from '../../api/objects.ts'

@@ -81,7 +81,7 @@ function gapWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   return [...new Set(told.map(({ text }) => text))].slice(0, MAX_GAPS)
 }
 
-/** A service that holds routes. A service that is only planned has no id. */
+/** A service with routes. `id` is undefined if the service is only planned and not stored yet. */
 export interface RouteOwner {
   readonly id?: string | undefined
   readonly spec: ServiceSpec

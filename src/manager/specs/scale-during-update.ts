@@ -1,5 +1,5 @@
-// Docker treats scaling as an update, so it would resume a paused update and become the target of a rollback. This file prevents both:
-// operators scale during incidents, when either would replace the tasks that still work.
+// Docker treats scaling as an update, so it would resume a paused update and become the target of a rollback. This file prevents both
+// effects. Operators scale during incidents, and either effect would then replace the tasks that still work.
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { hasFeature } from '../../api/feature-levels.ts'

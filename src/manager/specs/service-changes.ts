@@ -133,7 +133,7 @@ function routeLabels({ Labels = {} }: ServiceSpec): unknown {
 
 /**
  * Whether the service may keep its stored registry login with the spec `next`. That login may be another user's. So only an admin may keep
- * it for other repositories: anybody else could leak it to another registry, or pull private images with it.
+ * the login if `next` uses other image repositories: anybody else could leak it to another registry, or pull private images with it.
  */
 export function mayKeepLogin(rights: Rights, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
   const [was, is] = [repositoriesOf(before ?? {}), repositoriesOf(next)]
@@ -152,7 +152,8 @@ export function modeName(mode: ServiceMode | undefined): string {
 }
 
 export function nextJob({ wallMs }: Writer, current: Service): Service['jobStatus'] {
-  // A one-shot service has a job status only between a rollback and its next update.
+  // A service that is no job loses its job status here. It has one only if a rollback has made it idle (`withoutRun` in
+  // tasks/migrations.ts).
   if (current.jobStatus === undefined || !(isJob(current.spec.Mode) || current.schedule)) return undefined
   return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }

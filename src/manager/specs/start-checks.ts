@@ -68,9 +68,11 @@ function sourceProblem(
     return `invalid bind mount source, must be an absolute path: ${quote(Source)}`
   }
   if (Type === 'tmpfs' && Source !== '') return `invalid tmpfs source, must be empty: ${quote(Source)}`
-  // A name of one letter is left to the engine, because tests of API clients store such services without running them.
+  // A volume name of one letter passes, although the engine will refuse it: tests of Docker's API clients store such services without
+  // running them.
   if (Type !== 'volume' || /^[a-zA-Z0-9]?$/.test(Source) || isVolumeName(Source)) return undefined
-  // A plugin has its own rules for names. Without a driver, the engine asks every plugin for the volume.
+  // Do not check the name if a volume plugin may get it, because plugins have their own rules. If the mount names no driver, any plugin
+  // may.
   const driver = VolumeOptions?.DriverConfig?.Name
   if (driver ? driver !== 'local' : hasVolumePlugin(view)) return undefined
   const hint = Source.includes('/') ? '; a directory of the node needs a mount of type bind' : ''

@@ -26,9 +26,12 @@ function exampleTask(
 }
 
 export interface Trial {
-  /** The spec before an update. If the update keeps its templates, they may exceed the size limit, because they may predate that limit. */
+  /**
+   * The spec before an update. Templates that the update leaves unchanged may exceed the size limit, because they may be older than that
+   * limit.
+   */
   readonly before?: ServiceSpec | undefined
-  /** A limit for the expansion of templates that several services share. Once it is used up, further templates are not checked. */
+  /** A limit on the size of expanded templates, shared by several services. Once it is used up, further templates are not checked. */
   readonly budget?: TemplateBudget
 }
 

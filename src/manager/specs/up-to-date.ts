@@ -6,7 +6,7 @@ import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 
-/** Whether the task has the service's current spec or an equivalent one, or is kept although the placement has changed. */
+/** Whether the task has the service's current spec or an equivalent one, or differs only in the placement and may stay on its node. */
 export function isUpToDate(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   if (service === undefined) return false

@@ -54,7 +54,7 @@ export function decodeObject(bytes: Uint8Array): StoreObject {
   return unpackObject(decodeTransient(bytes) as StoreObject)
 }
 
-/** Returns the same change if `convert` returns the same object, as it mostly does. */
+/** Applies `convert` to the change's object. The change is copied only if `convert` returns another object. */
 function withObject(change: Change, convert: (object: StoreObject) => unknown): Change {
   if (change.kind !== 'create' && change.kind !== 'update') return change
   const object = convert(change.object) as StoreObject

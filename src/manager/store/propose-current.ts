@@ -40,7 +40,7 @@ export async function proposeCurrent(
   }
 }
 
-/** Whether a handler threw the error, not the store: only errors of handlers begin with Docker's prefix. */
+/** Whether `build` threw the error, and not the store: only the API's own refusals begin with Docker's prefix `rpc error:`. */
 function isHandlers(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('rpc error:')
 }

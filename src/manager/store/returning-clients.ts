@@ -1,5 +1,6 @@
-// Concurrent clients tend to split into two groups: one waits while the other's entry is committed. So the next entry waits briefly for the
-// clients that were just answered, and then serves all of them. The journal of ext4 batches its syncs in the same way.
+// Makes the writes of concurrent API clients share Raft entries. Such clients tend to split into two groups: one waits while the other's
+// entry is committed. So the next entry waits briefly for the clients that were just answered, and then serves all of them. The journal of
+// ext4 batches its syncs in the same way.
 
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 
@@ -45,7 +46,9 @@ export class ReturningClients {
     })
   }
 
-  /** Call this for each write of a client. It counts as one of the awaited clients, because the proposer cannot tell who has sent it. */
+  /**
+   * Call this for each write of a client. Any write counts as that of an awaited client, because the proposer cannot tell who has sent it.
+   */
   arrived(): void {
     if (this.areAwaited && --this.#missing === 0) this.#stop()
   }

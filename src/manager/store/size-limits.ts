@@ -73,7 +73,10 @@ export function sizeLimited(proposer: Proposer, view: StoreView, limits = SIZE_L
   }
 }
 
-/** Includes the tasks that the change will create, because each holds a copy of its spec. */
+/**
+ * How much the change makes the store grow. This includes the tasks that a service will get, because each holds a copy of the service's
+ * spec.
+ */
 function growthBytes(view: StoreView, change: Change, kinds: readonly ObjectKind[]): number {
   if (change.kind !== 'create' && change.kind !== 'update') return 0
   const { object } = change

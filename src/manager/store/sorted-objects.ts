@@ -5,7 +5,9 @@ interface Identified {
   readonly id: string
 }
 
-/** In a small group, comparing all references is faster than a binary search, which has to fetch objects and ids from memory. */
+/**
+ * In an array up to this length, comparing all references is faster than a binary search, which has to fetch objects and ids from memory.
+ */
 const SCANNED_UP_TO = 256
 
 class SortedObjects<T extends Identified> {
@@ -70,10 +72,10 @@ function search(items: readonly Identified[], id: string): number {
   return low
 }
 
-/** Limits the time that one merge takes. */
+/** After this many insertions and deletions, `ObjectTable` merges them into its sorted array. This limits the time that one merge takes. */
 const MAX_UNMERGED = 1000
 
-/** An object's row in a table. It stays the same across the object's versions. */
+/** Holds the current version of one object, so that an update need not touch the sorted array. */
 interface Row<T> extends Identified {
   item: T
 }
@@ -177,7 +179,7 @@ export class GroupedObjects<T extends Identified> {
     return this.#groups.get(key)?.toArray() ?? []
   }
 
-  /** Unlike `get`, it does not make the next change copy the group. */
+  /** Finds an object in the group. This is cheaper than `get`, after which the next change has to copy the group's array. */
   find(key: string, wanted: (item: T) => boolean): T | undefined {
     return this.#groups.get(key)?.find(wanted)
   }

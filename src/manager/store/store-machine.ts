@@ -16,8 +16,9 @@ export const CHECKPOINT_INTERVAL = 1000
 const CHECKPOINTS_KEPT = 16
 
 /**
- * Objects are hashed as late as possible, because a new task changes several times within seconds. Each entry has time to hash this many
- * objects besides those that it changes. So the backlog may be this number times the entries left until the next checkpoint.
+ * Objects are hashed as late as possible, because a new task changes several times within seconds. While an entry is applied, there is time
+ * to hash this many objects besides those that it changes. So this many objects may stay unhashed for each entry that is left until the
+ * next checkpoint.
  */
 const SPARE_HASHES = 100
 

@@ -22,7 +22,7 @@ import {
 const MAX_TRANSACTIONS_BYTES = 1024 * 1024 - 4096
 /** size of the largest audit record, plus the other fields of its object */
 const AUDIT_BYTES = MAX_RECORD_BYTES + 700
-/** Maximum number of entries that are being committed at the same time. It is high enough to keep the disk and the network busy. */
+/** The most Raft entries that are being committed at the same time. It is high enough to keep the disk and the network busy. */
 const MAX_IN_FLIGHT = 8
 /**
  * An entry that is not full is proposed only while fewer entries than this are being committed. Each entry costs every manager an
@@ -32,7 +32,7 @@ const MAX_IN_FLIGHT = 8
 const MAX_IN_FLIGHT_UNFILLED = 1
 const MAX_QUEUED = 10_000
 
-/** Values with `Now` in their name are current numbers. All other values are counted since the start of the process. */
+/** The fields that end in `Now` are gauges. All others are counted since the start of the process. */
 export interface ProposerMetrics {
   /** for each transaction: the time from `propose` until its answer */
   readonly writes: Histogram

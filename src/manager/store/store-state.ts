@@ -149,7 +149,10 @@ class StateHash {
     this.#hashes.delete(object)
   }
 
-  /** Adds a number to the hash, for objects that are represented only by their version. To remove it, add the negated number. */
+  /**
+   * Adds a number to the hash. Objects of log kinds, such as audit records, are not hashed, and add only their version. To remove it, add
+   * the negated number.
+   */
   add(number: number): void {
     this.#sum += BigInt(number)
   }

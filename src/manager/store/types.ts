@@ -89,16 +89,16 @@ export interface StoreView {
   /** all objects of a kind, sorted by id; audit records in the order of their arrival */
   list<K extends ObjectKind>(kind: K): readonly ObjectsByKind[K][]
   count(kind: ObjectKind): number
-  /** approximate size of all objects of the kind in a backup, including those that the view hides */
+  /** approximate size of all objects of the kind in a backup, including those that the caller's rights hide */
   sizeBytes(kind: ObjectKind): number
   /**
-   * The oldest version of the node that had its current spec. The result may differ between managers, because a manager knows no versions
-   * from before the snapshot that it has loaded.
+   * The version of the node's record at which its spec last changed. The result may differ between managers, because a manager knows no
+   * versions from before the snapshot that it has loaded.
    */
   specUnchangedSince(node: ObjectsByKind['node']): number
   /** finds an object by its unique name; case matters only for users and stacks */
   byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined
-  /** services with routes */
+  /** the services that the HTTP proxy sends requests to */
   httpBackends(): readonly ObjectsByKind['service'][]
   cluster(): ObjectsByKind['cluster'] | undefined
   tasksOfService(serviceId: string): readonly ObjectsByKind['task'][]
@@ -107,14 +107,14 @@ export interface StoreView {
   servicesUsingSecret(secretId: string): readonly ObjectsByKind['service'][]
   servicesUsingConfig(configId: string): readonly ObjectsByKind['service'][]
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][]
-  /** Host names are not unique: a machine that has joined again has two nodes. */
+  /** The nodes with this host name. There may be several, for example if a machine has left and joined again. */
   nodesNamed(hostname: string): readonly ObjectsByKind['node'][]
   /** nodes that are managers by their spec, their role or their membership; the three differ while a role changes */
   managers(): readonly ObjectsByKind['node'][]
   /** services with a mount of this source, before templates are expanded */
   servicesMounting(source: string): readonly ObjectsByKind['service'][]
   servicesOfStack(stack: string): readonly ObjectsByKind['service'][]
-  /** sorted by number */
+  /** the stack's releases, sorted by release number */
   releasesOf(stack: string): readonly ObjectsByKind['release'][]
   revisionsOf(stack: string): readonly ObjectsByKind['revision'][]
   /** services whose current or previous spec mounts a volume of this name, followed by all services with a template in a volume's name */
@@ -125,7 +125,7 @@ export interface StoreView {
   tasksUsingNetwork(networkId: string): readonly ObjectsByKind['task'][]
   ingressNetwork(): ObjectsByKind['network'] | undefined
   networkWithVni(vni: number): ObjectsByKind['network'] | undefined
-  /** the subnets of all networks with the networks' ids, including networks that the view hides */
+  /** the subnets of all networks with the networks' ids, including networks that the caller's rights hide */
   subnets(): ReadonlyCidrTree<string>
   /** the service that publishes this port in ingress mode */
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined

@@ -3,7 +3,7 @@
 import type { StoreObject } from '../../api/objects.ts'
 import type { Change } from './types.ts'
 
-/** Refuses its transaction if the object has changed since it was read. */
+/** A change that writes nothing, but makes the store refuse its transaction if the object has changed since it was read. */
 export function unchanged({ kind, id, meta }: StoreObject): Change {
   return { kind: 'check', objectKind: kind, id, expectedVersion: meta.version }
 }

@@ -32,7 +32,7 @@ function parse(text: string): Architecture {
   return { name: known.split('/')[0] ?? '', variant: undefined }
 }
 
-/** The name in a platform of `docker build`: `amd64`, `arm/v7`. */
+/** The architecture as `docker build --platform` writes it, such as `amd64` or `arm/v7`. */
 export function platformArchitecture(text: string): string {
   const { name, variant } = parse(text)
   return variant === undefined ? name : `${name}/v${Math.min(variant, 7)}`

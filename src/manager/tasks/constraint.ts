@@ -23,7 +23,6 @@ export function unmetConstraint(node: Node, constraints: readonly Constraint[]):
   return `${key}${operator}${value}: ${has}`
 }
 
-/** Whether the node meets the constraints of a stored spec. */
 export function nodeMeetsExpressions(node: Node, expressions: readonly string[] | null | undefined): boolean {
   return nodeMeets(node, constraintsOf(expressions))
 }

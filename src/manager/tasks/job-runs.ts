@@ -7,8 +7,9 @@ import type { Service } from '../../api/objects.ts'
 import { isGlobal, isJob } from './service-settings.ts'
 
 /**
- * The service as its tasks see it: a run keeps the spec that it began with, and a service with swarm-cronjob labels acts as a job, although
- * it is stored with the mode that its user wrote. Never store the result.
+ * Returns the service with the spec from which its tasks are created. During a scheduled run, that is the spec that the run began with. A
+ * service with swarm-cronjob labels gets the mode of a job, although it is stored with the mode that its user wrote. Never store the
+ * result.
  */
 export function asJob(stored: Service): Service {
   const template = stored.schedule?.runTemplate
@@ -37,7 +38,7 @@ export function openRun({ runs }: Service): JobRun | undefined {
   return runs?.history.findLast(({ outcome }) => outcome === undefined)
 }
 
-/** The runs whose tasks stay for their logs: the last few, and the last one that went wrong. */
+/** The runs whose tasks are kept for their logs: the last few runs, and the last one that failed or timed out. */
 export function keptRuns(history: readonly JobRun[]): readonly JobRun[] {
   const started = history.filter(({ iteration }) => iteration !== undefined)
   const wrong = started.findLast(({ outcome }) => outcome === 'failed' || outcome === 'timed out')

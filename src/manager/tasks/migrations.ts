@@ -1,6 +1,6 @@
 // A migration runs once, to completion. It is a `pre_start` step, or a job or one-shot service whose completion another service waits for.
-// Code that stops, replaces or moves tasks checks here first. Only a user can end a migration: with `service rm`, `service update --force`,
-// a scale-down, or `node rm` for a node that does not return.
+// Code that stops, replaces or moves a task first asks this file whether the task is a running migration. Only a user can end a migration:
+// with `service rm`, `service update --force`, a scale-down, or `node rm` for a node that does not return.
 
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
@@ -17,7 +17,7 @@ import { hasEnded, isLive, mayRun } from './slots.ts'
  */
 const AWAITED = new WeakMap<object, ReadonlySet<string>>()
 
-/** @param run a task of the service, to judge by that task's spec, which may be older. By default the service's current spec is used. */
+/** @param run a task of the service, whose possibly older spec is checked in place of the service's current one */
 export function isMigration(
   view: StoreView,
   service: Service,
@@ -62,8 +62,8 @@ export function isToBeRepeated(view: StoreView, service: Service, task: Task): b
 }
 
 /**
- * Whether the service has never completed, and another service waits for it to. Even an earlier spec of it may then run, because that
- * repeats no migration.
+ * Whether another service waits for this service to complete, and it never has. It may then run even with an earlier spec, because no
+ * migration can be repeated.
  */
 export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean {
   const waitsForIt = ({ status: { state, wait } }: Task): boolean =>

@@ -1,4 +1,4 @@
-// What the labels of the cluster, a service and its mounts say about the data of a slot.
+// Reads the settings for a slot's volumes, such as the number of copies, from the labels of the cluster, the service and its mounts.
 
 import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
 import type { Service, Volume } from '../../api/objects.ts'
@@ -7,8 +7,8 @@ import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 
 /**
- * The mount's labels override the volume's, so that a stack file can change the settings of an existing volume. An engine never changes a
- * volume's labels.
+ * The labels that apply to a mounted volume. The mount's labels override the volume's, so that a stack file can change the settings of an
+ * existing volume. An engine never changes a volume's labels.
  */
 export function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
   return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})

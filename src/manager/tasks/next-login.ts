@@ -44,7 +44,10 @@ function wasRefused({ specVersion }: Service, tasks: readonly Task[]): boolean {
   )
 }
 
-/** Whether the current login gives access to the previous image. Another user's login counts only for the same repository. */
+/**
+ * Whether the current login gives access to the previous image. If the two logins have different user names, that is assumed only for
+ * images of the same repository.
+ */
 function opens(current: Service, previous: ServiceSpec): boolean {
   const { registryAuth, previousRegistryAuth, spec } = current
   if (!hasCredentials(registryAuth) || !isSame(registryOfLogin(current), registryOf(previous))) return false

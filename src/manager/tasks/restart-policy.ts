@@ -8,7 +8,8 @@ import { isJob, restartSettings } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'
 
 /**
- * How often a slot restarts within one recorded run of a job, if the restart policy sets no limit. A run must end, because later runs wait.
+ * How often a slot restarts within one recorded run of a job, if the restart policy sets no limit. Without a limit, a failing run would
+ * block all later runs.
  */
 const RESTARTS_IN_A_RUN = 2
 

@@ -19,7 +19,7 @@ export function isServing(task: Task): boolean {
   return state === 'running' && error === '' && !isNotReady && !isToStop(task)
 }
 
-/** Whether the task runs but has to stop: the state DRAINING. */
+/** Whether the task still runs but was told to stop. It then gets no new connections. */
 export function isDraining(task: Task): boolean {
   return task.status.state === 'running' && isToStop(task)
 }

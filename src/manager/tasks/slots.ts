@@ -21,7 +21,7 @@ export interface Slot {
 export interface StandingSlot extends Slot {
   /** the tasks that represent the slot: those that were not told to stop or, if there are none, the last task */
   readonly standing: readonly Task[]
-  /** true if this pass has already changed the slot */
+  /** True if the orchestrator's current pass has already changed the slot. */
   readonly busy: boolean
 }
 
@@ -62,7 +62,7 @@ export function isDown(node: Node | undefined): boolean {
   return !node || node.status.state === 'down'
 }
 
-/** Groups tasks into slots, by slot number or by node. */
+/** Groups tasks into slots: by node for a global service (`byNode`), otherwise by slot number. */
 export function slotsOf(tasks: readonly Task[], byNode: boolean): readonly Slot[] {
   const groups = groupBy(tasks, (task) => (byNode ? task.nodeId : task.slot))
   const slots = [...groups].map(([, group]): Slot => {
@@ -83,7 +83,6 @@ export function dueMs({ turnAt, meta }: Task): number {
   return parseTime(turnAt ?? meta.createdAt)
 }
 
-/** the task that was created last */
 export function newest(tasks: readonly Task[]): Task | undefined {
   let last: Task | undefined
   for (const task of tasks) if (!last || isOlder(last, task)) last = task

@@ -39,7 +39,7 @@ export function parseJoinToken(token: string): JoinToken {
   return { digest: match[1]!, secret: match[2]! }
 }
 
-/** Compares in constant time. */
+/** Compares two tokens in constant time, so that the timing reveals nothing about the expected one. */
 export function sameToken(given: string, expected: string): boolean {
   const hash = (text: string) => createHash('sha256').update(text).digest()
   return timingSafeEqual(hash(given), hash(expected))

@@ -1,4 +1,4 @@
-// Which root certificates the cluster signs with and trusts.
+// Tells which root certificate the cluster signs with, and which ones its nodes trust.
 
 import type { Cluster } from '../../api/objects.ts'
 import type { StoreEvent } from '../store/types.ts'

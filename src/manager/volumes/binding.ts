@@ -84,8 +84,8 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
 }
 
 /**
- * Gives a waiting task's slot claims on the data that it has found, such as that of a renamed service. Copies, drains and the checks of
- * `node rm` rely on claims.
+ * Lets the slot of a waiting task claim the existing volumes that it waits for, such as those of a renamed service. Without a claim,
+ * copies, drains and the checks of `node rm` would ignore these volumes.
  */
 export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'changes' | 'places'> {
   const task = inItsSlot(given)
@@ -109,7 +109,10 @@ function newClaim(task: Task, since: string): VolumeSlot {
   return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since }
 }
 
-/** The time of the volume's oldest claim, or else of its record. A slot that takes over the data gets this time as its seniority. */
+/**
+ * The time of the volume's oldest claim, or else of its record. A slot that takes over the data gets this time as the `since` of its claim
+ * (seniority.ts).
+ */
 function inUseSince({ slots, meta }: Volume): string {
   return slots.toSorted(bySeniority)[0]?.since ?? meta.createdAt
 }
@@ -169,7 +172,10 @@ function bindMount(
   }
 }
 
-/** A job or global task takes no claim on the volume. A global task that writes is only noted as its `guest`. */
+/**
+ * A job or global task takes no claim on the volume. If a global task writes to it, the task's service is only noted in the volume's field
+ * `guest`.
+ */
 function visited(view: StoreView, task: Task, { writes }: DataMount, volume: Volume): Change {
   const guest = { service: task.serviceName, stack: stackOf(task) }
   const isNew = writes && isOfGlobalService(view, task) && !isDeepStrictEqual(guest, volume.guest)

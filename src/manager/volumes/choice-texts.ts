@@ -1,4 +1,4 @@
-// The commands with which a user chooses between volumes of one name.
+// Texts that tell a user how to choose between several volumes of one name, with the command for each choice.
 
 import type { Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
@@ -13,7 +13,7 @@ const MAX_CHOICES = 5
 
 export const RESTORE_ADVICE = 'restore a backup if you have one'
 
-/** Names a volume and those that have diverged from it, with the command for each choice. */
+/** A text that names the volume and the volumes that have diverged from it, with the command that chooses each of them. */
 export function divergenceText(view: StoreView, volume: Volume): string {
   const all = [volume, ...rivalsOf(view, volume)]
   const references = all.map((one) => volumeReference(view, one)).sort()
@@ -49,9 +49,7 @@ function isOfRemovedNode(view: StoreView, { nodeId, awaits }: Volume): boolean {
   return awaits !== 'copies' && !view.get('node', nodeId)
 }
 
-/**
- * A warning that names the replicas which now use one of the other volumes and would get the chosen one, although they never wrote to it.
- */
+/** A warning about the replicas that use another of the volumes now, and would get the `chosen` one although they never wrote to it. */
 function strangersText(view: StoreView, chosen: Volume, sides: readonly Volume[]): string {
   const writers = lineageOf(chosen)?.writers ?? []
   const strangers = sides

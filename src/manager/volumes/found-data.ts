@@ -16,7 +16,8 @@ export function created(
   data: Pick<VolumeRecord, 'spec' | 'nodeId' | 'storage'> & Partial<VolumeRecord>,
 ): Change {
   const { nodeId, spec, lineage } = data
-  // A machine that has rejoined is a new node, so only its data's lineage can show that the data predates the restore.
+  // Find out whether the data is from before the last restore. A machine that has rejoined is a new node, so there only the data's lineage
+  // shows it.
   const isFromBefore = isUnheard(view, nodeId) || (lineage?.writers.length && lineage.history !== historyOf(view))
   const isUnexplained = historyOf(view) !== '' && isFromBefore && tasksMounting(view, nodeId, [spec.Name]).length === 0
   const object = newVolume(id, { ...data, presence: 'present', ...(isUnexplained ? { isUnexplained: true } : {}) })

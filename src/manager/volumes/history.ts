@@ -1,5 +1,5 @@
-// After a restore or a forced cluster, the records may be older than the disks. Until a node has reported its volumes, nobody knows whether
-// it has a later branch of some volume.
+// After a restore or `--force-new-cluster`, the volume records may be older than the nodes' disks. This file tells which nodes may have
+// newer data than the records show, because they have not reported their volumes since.
 
 import type { Node, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'

@@ -38,7 +38,8 @@ const SOURCE_FAULTS: ReadonlySet<string> = new Set([
 ])
 
 export async function runJob(job: VolumeJob, context: JobContext): Promise<void> {
-  // The write proves that this manager still leads, and its index is a unique generation number for this job.
+  // Propose a transaction that changes nothing. Its success proves that this manager still leads, and its Raft index is a unique number
+  // (the generation) for the copy that this job makes.
   const index = await context.proposer.propose(context.group.map(unchanged))
   // After a restore, Raft indexes may be lower than the generations of existing copies.
   const generation = Math.max(index, ...context.group.flatMap(({ copies }) => copies.map((one) => one.generation + 1)))
@@ -162,7 +163,9 @@ async function rename({ nodeId, volume, left }: VolumeJob & { kind: 'rename' }, 
   })
 }
 
-/** Records the failure on the volumes. A failed move is abandoned, except a recovery whose copy still exists. */
+/**
+ * Stores the job's failure in the volumes' records. A failed move is abandoned, unless it recovers a volume from a copy that still exists.
+ */
 export function storeFailure(job: VolumeJob, error: unknown, context: JobContext): Promise<void> {
   const { view, clock } = context
   const reason = errorMessage(error)
@@ -177,7 +180,7 @@ export function storeFailure(job: VolumeJob, error: unknown, context: JobContext
         ...(errorCode(error) === 'PAUSE_TOO_LONG' && { overrun }),
       })
     }
-    // A failed recovery is abandoned only if its copy is gone, because that copy may be the last one.
+    // A failed recovery is retried as long as its copy exists, because that copy may be the last one.
     if (job.kind === 'move' && (!isFromCopy(job.move) || errorCode(error) === 'COPY_MISSING'))
       return abandonMove(view, group, job.move, reason, nowMs)
     const message = `node ${nodeName(view, job.nodeId)} could not ${job.kind === 'move' ? 'use its copy' : 'rename the old volume'}: ${reason}`
@@ -187,7 +190,10 @@ export function storeFailure(job: VolumeJob, error: unknown, context: JobContext
   })
 }
 
-/** Does nothing if the job was aborted, or if a volume's node, stamp or move has changed since the job began. */
+/**
+ * Stores a job's result, which `build` makes from the current records. Does nothing if the job was aborted, or if a volume's node, stamp or
+ * move has changed since the job began.
+ */
 async function store(context: JobContext, build: (current: VolumeGroup) => Transaction): Promise<void> {
   const { group, signal } = context
   await proposeCurrent(context, (view) => {

@@ -15,7 +15,10 @@ import { relativesOf, rivalsOf } from './lines.ts'
 import { volumeReference } from './volume-texts.ts'
 import { lineageOf } from './volume-users.ts'
 
-/** The transaction that makes the volume give way to a valid one, or updates its list of diverged volumes. Empty if no change is needed. */
+/**
+ * The transaction that passes the volume's claims to the valid volume of its line, or else updates its list of diverged volumes. Empty if
+ * no change is needed.
+ */
 export function lineStep(view: StoreView, volume: Volume, context: ReconcileContext): Transaction {
   const valid =
     relativesOf(view, volume).find(({ other, standing }) => standing === 'replaced' && !other.move)?.other ??
@@ -45,7 +48,8 @@ function giveWay(view: StoreView, volume: Volume, valid: Volume, { nowMs, random
   const node = view.get('node', nodeId)
   const isOwn = ({ service, slot }: Volume['slots'][number]): boolean =>
     valid.slots.some((one) => one.service === service && one.slot === slot)
-  // Another branch may have begun on any copy of the replaced data.
+  // Remember the nodes with copies of the replaced data that have not reported since the restore: one of them may have turned its copy into
+  // a volume.
   const holders = [...volume.copies.map((copy) => copy.nodeId), ...(lineageOf(volume)?.holders ?? [])]
   const formerHolders = [...new Set([...holders, ...[volume, valid].flatMap((one) => one.formerHolders ?? [])])].filter(
     (id) => isUnheard(view, id),

@@ -1,5 +1,5 @@
-// Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. One record follows its data
-// through moves, so two records are related only after a restore, after a machine has joined again, or after a user's choice.
+// Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. A move keeps the volume's
+// record, so two records describe related data only after a restore, after a machine has joined again, or after a user's choice.
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
@@ -21,7 +21,10 @@ export function hasLineages(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'lineages')
 }
 
-/** The volumes that compete with this one, each with this volume's standing relative to it. */
+/**
+ * The other volumes that may be the valid version of this volume's data. Each `standing` is the status of this volume relative to the
+ * other.
+ */
 export function relativesOf(view: StoreView, volume: Volume): readonly Relative[] {
   const own = lineageOf(volume)
   if (!own || isKept(volume) || !hasLineages(view)) return []
@@ -46,7 +49,10 @@ export function rivalsOf(view: StoreView, volume: Volume): readonly Volume[] {
   return relativesOf(view, volume).flatMap(({ other, standing }) => (standing === 'diverged' ? [other] : []))
 }
 
-/** Whether other data may be the valid version. No task then starts on the volume, and it is neither copied nor moved. */
+/**
+ * Whether another volume may be the valid version of this volume's data. No task then starts on the volume, and it is neither copied nor
+ * moved.
+ */
 export function isContested(view: StoreView, volume: Volume): boolean {
   return relativesOf(view, volume).some(({ standing }) => standing !== 'valid')
 }
@@ -85,7 +91,7 @@ function standingOf(view: StoreView, one: Side, other: Side): Standing | undefin
     : 'diverged'
 }
 
-/** Whether `one` wins over `other`; undefined if it is too early to say. */
+/** Whether `one` is valid in place of `other`; undefined if that cannot be decided until a node reports or returns. */
 function prevails(view: StoreView, one: Side, other: Side): boolean | undefined {
   if (one.lineage.branch === other.lineage.branch) {
     if (!contains(one.lineage, other.lineage)) return false
@@ -126,7 +132,7 @@ function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side
   const isLater = writtenAt > claimed.lineage.writtenAt && lineage.history !== history
   if (!volume.isUnexplained && !isLater) return false
   const isRemoved = (service: string): boolean => !view.byName('service', service)
-  // Removing a stack is not a choice between volumes, so the claims of a removed service count too.
+  // The claims of a removed service count too: a user who removes a stack has not chosen one of the volumes by that.
   const claims = [
     ...usersOf(view, claimed.volume).map(({ service, slot }) => ({ service: service.spec.Name ?? '', slot })),
     ...claimed.volume.slots.filter(({ service }) => isRemoved(service)),

@@ -49,7 +49,7 @@ function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
 }
 
 /**
- * Whether a replica reads the volume or waits for it. Claims do not show this: a volume that a job has filled has none, but a drain must
+ * Whether a replica reads the volume or waits for it. Readers take no claims. So a volume that a job has filled has none, but a drain must
  * still move it for its readers.
  */
 export function hasReaders(view: StoreView, volume: Volume): boolean {

@@ -1,4 +1,5 @@
-// The transactions of a move. The old node has the valid volume until the last transaction, so after an abort the tasks run there again.
+// The transactions of a move. The source node keeps the valid volume until the last transaction, so after an abort the tasks run there
+// again.
 
 import type { Task, Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -24,7 +25,7 @@ export function isFromCopy({ cause }: VolumeMove): boolean {
   return cause === 'failover' || cause === 'recovery'
 }
 
-/** Begins a move, or changes its phase. The last attempt's failure stays visible, because this attempt may fail too. */
+/** Begins a move, or changes its phase. The error of an earlier failed move stays on the volumes, because this attempt may fail too. */
 export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
   return group.map((volume) =>
     updated(volume, { move, problem: isRetry({ ...volume, move }) ? volume.problem : undefined }),

@@ -119,7 +119,7 @@ function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext):
   if (group[0].copyRequests.length > 0)
     return write(failedCopy(view, group, group[0].copyRequests[0]!, sourceObstacle(view, group), nowMs))
   const takeover = takeoverOf(view, group, context)
-  // Poll, because freed resources do not trigger this controller.
+  // If something prevents a failover, check again later: no event tells this controller that resources on another node have become free.
   if (takeover.kind === 'never') return takeover.reason ? { kind: 'rest', untilMs: nowMs + RETRY_MS } : REST
   const { atMs, copy } = takeover
   if (atMs > nowMs) return { kind: 'rest', untilMs: atMs }
@@ -167,7 +167,7 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
     targets.length < wanted
       ? `${targets.length} of ${wanted} copies are possible: no further node can take it with its tasks${refusals(view, group, targets)}`
       : ''
-  // The message of a failed copy stays on the volume until a copy succeeds, so do not replace it with `lack`.
+  // The error of a failed copy stays on the volume until a copy succeeds, so do not replace it with the text about too few target nodes.
   const shown =
     first.problem?.action === 'copy' && first.problem.nodeId && next ? undefined : showing(group, 'copy', lack, nowMs)
   if (shown) return shown
@@ -199,8 +199,8 @@ function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeS
     for (const left of volume.leftBehind) {
       const { nodeId } = left
       const node = view.get('node', nodeId)
-      // A task that writes to this name delays the renaming, unless it uses a newer, claimed volume: the node renames only the volume that
-      // has the stamp in `left`.
+      // Do not rename the old volume while a task writes to it. If the node has a newer volume of this name with a claim, the task uses
+      // that one, and the node renames only the volume whose stamp (id) is in `left`.
       const isWritten =
         !view.volumeAt(nodeId, volume.spec.Name)?.slots.length &&
         tasksMounting(view, nodeId, [volume.spec.Name], 'writing').length > 0
@@ -218,7 +218,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
   const leftBehind = volume.leftBehind.filter(exists)
   const hasNoData =
     (!exists(volume) && volume.awaits !== 'node') ||
-    // A node that has not reported since a restore may have a copy.
+    // A missing volume with a claim keeps its record while a node has not reported since a restore, because that node may have a copy.
     (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
     (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
   const isClaimed = usersOf(view, volume).length > 0 || isImported(volume) || awaitsService(view, volume)

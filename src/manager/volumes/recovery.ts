@@ -28,7 +28,10 @@ import {
 } from './volume-users.ts'
 
 export interface KeeperContext extends ReconcileContext {
-  /** When this manager became the leader (wall time). Until a node has connected to this leader, its record shows an earlier state. */
+  /**
+   * When this manager became the leader (wall time). Nodes need time to connect after that, so the wait for a lost node counts from this
+   * time at the earliest.
+   */
   readonly leadsSinceMs?: number
 }
 

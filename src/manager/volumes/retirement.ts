@@ -27,8 +27,8 @@ const PHASES: Readonly<Record<VolumeMove['phase'], string>> = {
 type Finding = Omit<HoldJson, 'ID' | 'Subject'>
 
 /**
- * Lists the holds on the node: one for each group of volumes that keeps it from leaving. `swarm leave` and `node rm` wait if all holds will
- * end by themselves (`Passes`), and refuse otherwise. The id of a hold is that of its group's first volume.
+ * Lists the reasons ("holds") why the node cannot leave yet, one for each group of volumes. `swarm leave` and `node rm` wait if all holds
+ * will end by themselves (`Passes`), and refuse otherwise. The id of a hold is that of its group's first volume.
  */
 export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): readonly HoldJson[] {
   const node = view.get('node', nodeId)
@@ -51,7 +51,10 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
   return holds.length > 0 ? holds : asUnheard(view, node)
 }
 
-/** The hold on a node that has not reported since a restore: the records do not show what data the node has received since the backup. */
+/**
+ * The reason why a node cannot leave if it has not reported since a restore: the records do not show what data the node has received since
+ * the backup.
+ */
 function asUnheard(view: StoreView, node: Node): readonly HoldJson[] {
   if (!isUnheard(view, node.id)) return []
   const volume = view.list('volume').find((one) => isUsed(view, [one]) && nodesInDoubt(view, one).includes(node.id))
@@ -123,13 +126,16 @@ function asTarget(view: StoreView, group: VolumeGroup, node: Node): Finding | un
   const { move } = first
   if (move?.toNodeId !== node.id) return undefined
   if (isFromCopy(move)) return recovering(view, group, move, lossOf(view, group, node.id))
-  // The managers will abandon such a move, or move the volume again afterwards.
+  // A move to a node that is down is abandoned, and a volume that arrives on a drained node moves on. So this hold ends by itself.
   if (isDown(node) || node.spec.Availability === 'drain') return { Passes: true, State: moveText(view, move) }
   const Advice = [`\`swarmctl volume move --stop ${volumeReference(view, first)}\` ends the move`]
   return { Passes: false, State: moveText(view, move), Loss: 'the move fails', Advice }
 }
 
-/** The hold while a copy replaces a lost volume. The node must stay, because nobody knows before the end whether the copy can be used. */
+/**
+ * The reason why the node cannot leave while a copy replaces a lost volume. The node must stay, because nobody knows before the end whether
+ * the copy can be used.
+ */
 function recovering(view: StoreView, group: VolumeGroup, move: VolumeMove, Loss: string): Finding {
   const [first] = group
   const problem = first.problem ? ` (${first.problem.message})` : ''
@@ -168,8 +174,8 @@ function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: nu
 }
 
 /**
- * The hold on a node that still has outdated data of a volume that has moved away. That data must be renamed before the node leaves, or it
- * would be mistaken for the volume if the machine ever ran the service again.
+ * The reason why a node cannot leave if it still has outdated data of a volume that has moved away. That data must be renamed before the
+ * node leaves, or it would be mistaken for the volume if the machine ever ran the service again.
  */
 function asFormerHolder(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
   const isRenamed = ({ leftBehind, problem, move, spec }: Volume): boolean =>

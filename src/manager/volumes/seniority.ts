@@ -10,8 +10,8 @@ import { slotOf } from '../tasks/mount-settings.ts'
 import { isInService, usersOf } from './volume-users.ts'
 
 /**
- * Sorts the oldest claim first, and claims without `since` last. An older swarmd has created those, and they belong to removed slots,
- * because `since` is added to the claims of running tasks.
+ * Sorts the oldest claim first, and claims without `since` last. Only an older swarmd creates claims without it. They belong to removed
+ * slots, because a survey adds `since` to the claims of running tasks.
  */
 export function bySeniority(a: VolumeSlot, b: VolumeSlot): number {
   return compareText(a.since ?? '~', b.since ?? '~') || a.slot - b.slot
@@ -34,7 +34,9 @@ export function slotsWithData(view: StoreView, service: Service): readonly numbe
   return [...new Set([...(inherits ? [1] : []), ...slots])]
 }
 
-/** Whether the service was renamed back to an earlier name, and has used other data since it last had that name. */
+/**
+ * Whether the claims under the service's name are outdated: the service was renamed and renamed back, and has used other data in between.
+ */
 function isSucceeded(view: StoreView, service: Service, own: readonly Volume[]): boolean {
   if (own.some(({ slots }) => slots.some(({ serviceId }) => serviceId === service.id))) return false
   const first = slotOf(service, 1)

@@ -24,7 +24,7 @@ import {
 } from './volume-users.ts'
 
 export type SlotData =
-  /** The service's tasks are not tied to this data. */
+  /** The task may run on any node, because its service is not tied to this volume's data. */
   | { readonly kind: 'any' }
   /** The slot has a claim on the volume. */
   | { readonly kind: 'own'; readonly volume: Volume }
@@ -34,7 +34,7 @@ export type SlotData =
       readonly volumes: readonly [Volume, ...Volume[]]
       readonly passedOver?: Volume | undefined
     }
-  /** Several nodes have data under the name, and nothing says which is meant. */
+  /** Several nodes have a volume of this name, and nothing says which one the task should use. */
   | { readonly kind: 'ambiguous'; readonly volumes: readonly [Volume, ...Volume[]] }
   /**
    * The task starts with a new volume. `passedOver` is existing data that the task does not get, because its constraints exclude that node
@@ -52,8 +52,8 @@ export function slotData(view: StoreView, task: Task, mount: DataMount): SlotDat
 
 /**
  * The volumes of other replicas that a slot may borrow while the node of its own volume cannot run its task. This suits replicas whose
- * volume is a cache. The slot keeps its claim on its own volume. A replica that was added after that node went down lends nothing, because
- * it has no real data.
+ * volume is a cache. The slot keeps its claim on its own volume. The volume of a replica that was added after that node went down is left
+ * out, because it started empty.
  */
 export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Volume): readonly Volume[] {
   const { copies, hasOneWriter } = mountSettings(view, task.serviceId, mount, own)
@@ -121,7 +121,8 @@ function claimedByOthers(
 ): Volume | undefined {
   const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
   const admitted = namesakes.filter((volume) => admits(view, task, volume))
-  // A restored store may not know a replica that has shared the volume of another one.
+  // After a restore, the store may lack the claim of a replica that has shared another replica's volume. The volume's lineage still lists
+  // it as a writer.
   const sharedBefore = admitted.find((volume) => mayShare && isOf(volume, task) && hasWriter(view, volume, task))
   const isOfOtherService = ({ slots }: Volume): boolean =>
     slots.some(({ service }) => service !== task.serviceName && view.byName('service', service))
@@ -136,7 +137,8 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   const isInUse = ({ slots }: Volume): boolean => slots.some((claim) => isInService(view, claim))
   const claimed = namesakes.filter(({ slots }) => slots.length > 0).sort(byClaims)
   const ofJobs = namesakes.filter((one) => one.presence === 'expected' || lineageOf(one)?.writers.length)
-  // A replica that has just been added has written nothing yet.
+  // Except for the oldest, skip volumes that are only `expected`: they belong to replicas that were just added and have written nothing
+  // yet.
   const inUse = claimed.filter(({ presence }, at) => at === 0 || presence !== 'expected').filter(isInUse)
   const written = inUse.length > 0 ? inUse : [...claimed, ...ofJobs.sort(byLastWriter)].slice(0, 1)
   const [first, ...rest] = written.filter((volume) => admits(view, task, volume))

@@ -43,7 +43,8 @@ export function outsideUser(view: StoreView, stack: string, nodeId: string, volu
   const name = volume?.spec.Labels[KEPT_LABEL] ?? volumeName
   const mounting = view.servicesMounting(name).find(({ spec }) => spec.Labels?.[STACK_LABEL] !== stack)
   if (mounting) return mounting.spec.Name
-  // A job has no claim, so data that it has written still belongs to the stack.
+  // Of the writers in the lineage, only those with a claim count. A job takes no claim, so data that it has written still belongs to the
+  // stack.
   const claims = view.volumesNamed(name).flatMap(({ slots }) => slots)
   // Use the stack stored in the claim if there is one. The service's name is ambiguous: `shop_v2_db` could be `v2_db` in stack `shop`, or
   // `db` in stack `shop_v2`.

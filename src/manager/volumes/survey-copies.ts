@@ -1,5 +1,5 @@
-// Compares the copies that a node has with the records. A copy belongs to the record of the data that it was taken from, even if the store
-// says otherwise. Pure.
+// Compares the copies that a node has with the records. A copy's lineage decides which volume it belongs to, even if the record of another
+// volume lists it. Pure.
 
 import type { Volume } from '../../api/objects.ts'
 import type { FoundCopies } from '../../api/volumes/commands.ts'
@@ -25,7 +25,7 @@ export interface CopySurvey {
   readonly listed: ReadonlyMap<string, VolumeCopy | undefined>
   /** The corrected lineage for each volume id whose copy shows that the volume has reached a later state than its record says. */
   readonly reached: ReadonlyMap<string, Lineage>
-  /** for each volume without a record, its newest copy */
+  /** The copies that belong to no volume record; only the newest copy of each such volume is listed. */
   readonly orphans: readonly FoundCopy[]
   /** Copies of a replaced branch that contain writes which the valid volume lacks. They should be preserved as volumes of another name. */
   readonly strays: readonly (FoundCopy & { readonly lineage: Lineage })[]
@@ -117,7 +117,8 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
   const named = view.get('volume', copy.id) ?? view.volumesCopiedTo(nodeId).find((one) => listing(one, nodeId, copy))
   if (!lineage) return named
   const related = relatives(view, lineage)
-  // Until the volume's own node has reported, the record may have an earlier branch than the copy.
+  // Match by stamp (the id of a volume's data) too: until the volume's own node has reported, its record may name an earlier branch than
+  // the copy.
   const isSource = ([{ stamp }, own]: readonly [Volume, Lineage]): boolean =>
     own.branch === lineage.branch || (stamp === lineage.stamp && !replaces(own, lineage))
   const [source] = related.filter(isSource)
@@ -129,7 +130,7 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
   return owner?.[0] ?? (related.length === 0 && named && isUsable(named, nodeId, copy) ? named : undefined)
 }
 
-/** Whether a recovery has used an older copy than this one. Only for a copy without a lineage, which has to be judged by its time. */
+/** Whether the volume was recovered from an older copy than this one. This compares times, and applies only to a copy without a lineage. */
 function isPassedOver({ recovery }: Volume, { lineage, takenAt }: FoundCopy): boolean {
   return !lineage && recovery !== undefined && recovery.takenAt < takenAt && takenAt < recovery.at
 }

@@ -29,7 +29,7 @@ import {
   type VolumeUser,
 } from './volume-users.ts'
 
-/** Smaller changes of size are not worth a write. */
+/** A volume's new size is stored only if it differs from the recorded size by more than this share. */
 const SIZE_TOLERANCE = 0.01
 
 /**
@@ -51,7 +51,7 @@ export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
 
 export interface Survey {
   readonly changes: readonly Change[]
-  /** Some records are newer than the inventory, or need a second change, so the node has to be asked again. */
+  /** True if the node has to be asked again, because some records are newer than its report or need a second change. */
   readonly isOutdated: boolean
   readonly strays: CopySurvey['strays']
 }
@@ -155,7 +155,7 @@ class SurveyPass {
       if (volume.move || (volume.copies.find((one) => one.nodeId === nodeId) === copy && !lineage)) continue
       if (this.#isUnsettled(volume.spec.Name, copy !== undefined)) continue
       const others = volume.copies.filter((one) => one.nodeId !== nodeId)
-      // The volume has moved away from this node between the backup and the restore.
+      // If the volume's recorded node has only a copy of it, the volume has moved to an unknown node between the backup and the restore.
       const place = copy && volume.nodeId === nodeId && elsewhere(volume)
       this.#add(
         volume,
@@ -187,7 +187,9 @@ class SurveyPass {
       )
   }
 
-  /** Whether the records of this name may have changed since the inventory, so that a difference between them means nothing. */
+  /**
+   * Whether the records of this name may have changed since the node made its report, so that they must not be corrected from that report.
+   */
   #isUnsettled(name: string, needsCopy: boolean): boolean {
     const namesakes = this.#view.volumesNamed(name)
     if (namesakes.some(({ move }) => move)) return true
@@ -265,7 +267,7 @@ function isOfOtherSlots(view: StoreView, volume: Volume, { lineage, isEmpty }: F
   return lineage.writers.length > 0 && !lineage.writers.some(isClaimant)
 }
 
-/** The record fields for a volume that has moved to an unknown node. */
+/** The fields that mark a volume's record as being on an unknown node. */
 function elsewhere({ stamp, id }: Volume): Pick<VolumeRecord, 'nodeId' | 'awaits'> {
   return { nodeId: lostNode(stamp || id), awaits: 'copies' }
 }
@@ -290,7 +292,8 @@ function isSameData(volume: Volume, found: FoundVolume): boolean {
     if (replaces(lineage, known)) return true
     if (replaces(known, lineage)) return false
   }
-  // If the record has no stamp, only a volume with content counts as the missing one, because an empty one may be new.
+  // A missing volume is recognized by its stamp (the id of its data). If the record has none, any volume with content counts, but no empty
+  // one, which may be new.
   if (volume.presence === 'missing') return found.stamp === volume.stamp || (volume.stamp === '' && !found.isEmpty)
   return stampsMatch(volume.stamp, found.stamp)
 }
@@ -302,7 +305,8 @@ function isScaledAway(view: StoreView, { service, slot, mount }: VolumeUser): bo
 
 function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs, random }: ReconcileContext): Change {
   const { name, labels, stamp, storage, sizeBytes, lineage } = found
-  // The same data on a new node: its machine has left and rejoined, or a backup was restored there.
+  // Look for the record of a lost volume with the same data. There is one if the machine has left and rejoined as a new node, or if a
+  // backup was restored on it.
   const lost = view
     .volumesNamed(name)
     .find(

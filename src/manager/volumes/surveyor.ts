@@ -30,7 +30,7 @@ export interface VolumeLoopOptions extends LoopOptions {
 
 const EVERY_MS = 600_000
 const SIZE_AGE_MS = 3_600_000
-/** Events within this time share one survey. */
+/** A survey waits this long before it starts, so that one survey covers several events. */
 const GATHER_MS = 200
 const RETRY_MS = 2_000
 const AT_ONCE = 8

@@ -34,7 +34,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const closed = new Set(mounts.flatMap(({ name }) => closedFor(view, name)))
   const ties: Tie[] = []
   let [preferredNodeId, waitText]: (string | undefined)[] = []
-  // If the task already has a node, the orchestrator or the rebalancer has chosen it.
+  // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)
     waitText ??= openQuestion(view, task, mount, data)
@@ -44,7 +44,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     } else if (data.kind === 'own')
       ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
     else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
-    // A task that may run anywhere still prefers the node on which its `pre_start` steps have written.
+    // A task that is not tied to its volume still prefers the node on which its `pre_start` steps have written.
     else if (releaseSteps(task.serviceLabels).length > 0)
       preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
   }
@@ -152,7 +152,7 @@ function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[])
       const { hasOneWriter } = mountSettings(view, task.serviceId, mount, volume)
       const isRival = (other: Task): boolean => {
         const isOwnService = other.serviceId === task.serviceId
-        // The slot's own old task is no rival: the successor only pulls its image until the orchestrator lets it start.
+        // The previous task of the same slot does not block this one, which only pulls its image until the orchestrator lets it start.
         if (isOwnService && other.slot === task.slot && (task.desiredState === 'ready' || isLive(other))) return false
         if (hasOneWriter || other.soleWriterOf?.includes(mount.name)) return true
         const isStopping = !isLive(other) || !view.get('service', other.serviceId)

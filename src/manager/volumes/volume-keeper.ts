@@ -19,13 +19,14 @@ import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume
 
 /**
  * Limits parallel transfers, because all their bytes may have to pass through the leader. Copies and moves are counted separately. A move
- * whose tasks have stopped is exempt.
+ * that is already stopping its tasks does not wait for this limit.
  */
 const TRANSFERS_AT_ONCE = 4
 const RETRY_MS = 1_000
 const MAX_INTERRUPTIONS = 5
 /**
- * Errors that are retried and not recorded as failures: a node without a session is soon back or down, and a changed record is read again.
+ * Temporary errors, after which a job is retried without recording a failure. A node without a session will soon reconnect or be marked
+ * down, and a changed record is read again.
  */
 const PASSING = new Set([
   'NODE_UNREACHABLE',

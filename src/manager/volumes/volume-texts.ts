@@ -30,7 +30,7 @@ export function lastUsedAt(view: StoreView, volume: Volume, isMounted: boolean, 
   return isMounted ? view.get('node', volume.nodeId)?.downSince || formatTime(nowMs) : volume.usedAt
 }
 
-/** A text such as "5 minutes ago". It is no finer than minutes, because a task's status is written again whenever its text changes. */
+/** A text such as "5 minutes ago". It has no seconds, because a task's status is written again whenever its text changes. */
 export function ago(time: string, nowMs: number): string {
   const ageMs = nowMs - parseTime(time)
   return ageMs >= 60_000 ? `${humanDuration(ageMs).toLowerCase()} ago` : 'less than a minute ago'
@@ -56,7 +56,7 @@ export function writtenText(volume: Volume, isUsed = true): string {
   return writtenAt ? ` (last known write ${toSecond(writtenAt)})` : ''
 }
 
-/** The maximum time span of writes that the copy lacks. */
+/** The seconds between the last copy and the loss of the volume's node. Writes from that period are missing in the copy. */
 export function lostSeconds({ takenAt, lostAt }: VolumeRecovery): number {
   return Math.max(0, Math.ceil((parseTime(lostAt) - parseTime(takenAt)) / 1000))
 }

@@ -21,7 +21,7 @@ export interface VolumeUser {
 /** Volumes of one node that are copied and moved together, because a slot needs all its volumes, from the same moment. Never empty. */
 export type VolumeGroup = readonly [Volume, ...Volume[]]
 
-/** A cache, because deriving a lineage needs a hash, and the volumes of a name are compared in pairs. */
+/** Caches the lineages that `lineageOf` derives. Deriving one needs a hash, and each volume is compared with all others of its name. */
 const derived = new WeakMap<Volume, Lineage>()
 
 export function hasVolumeRecords(view: StoreView): boolean {
@@ -29,8 +29,8 @@ export function hasVolumeRecords(view: StoreView): boolean {
 }
 
 /**
- * The mounts for which the cluster keeps volume records: bind mounts only if they are labelled `stay`, and named volumes always, so that
- * this label takes effect on them as soon as it is set.
+ * The mounts for which the cluster keeps volume records. A bind mount has one only if a label says `stay`, which ties tasks to its data. A
+ * named volume always has one, so that `stay` takes effect as soon as it is set.
  */
 export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
   if (!slot.spec.ContainerSpec?.Mounts?.length || !hasVolumeRecords(view)) return []
@@ -84,7 +84,10 @@ export function usersOf(view: StoreView, volume: Volume): readonly VolumeUser[] 
   })
 }
 
-/** Whether the service still has this slot. After scaling down, records keep the slots that were removed. */
+/**
+ * Whether the service still has this slot. A claim does not prove that, because volume records keep the claims of slots that were scaled
+ * away.
+ */
 export function isFilled(view: StoreView, serviceId: string, slot: number): boolean {
   return view.tasksOfSlot(serviceId, slot).some(isLive)
 }
@@ -113,7 +116,7 @@ function partnersOf(view: StoreView, volume: Volume): readonly Volume[] {
     view
       .volumesOfSlot(service, slot)
       .filter((other) => other !== volume && other.nodeId === volume.nodeId && !other.move)
-  // The next deployment of a removed service needs its volumes on one node too.
+  // The volumes of a removed service stay together too, because its next deployment needs them on one node.
   if (isLeft(view, volume))
     return volume.slots.flatMap(({ service, slot }) => beside(service, slot).filter((other) => isLeft(view, other)))
   return users.flatMap(({ service, slot }) =>
@@ -183,7 +186,7 @@ export function isKept({ spec }: Volume): boolean {
   return spec.Labels[KEPT_LABEL] !== undefined
 }
 
-/** Whether an import has claimed the volume for a slot that has not had a task there yet. */
+/** Whether an import from Docker Swarm has claimed the volume for a slot that has had no task on it yet. */
 export function isImported({ slots }: Volume): boolean {
   return slots.some(({ serviceId }) => serviceId === '')
 }
@@ -213,7 +216,7 @@ export function wholeCopies(group: VolumeGroup): readonly VolumeCopy[] {
     .sort((a, b) => compareText(b.takenAt, a.takenAt) || b.generation - a.generation)
 }
 
-/** The id under which the copy's node stores it. */
+/** The id under which a node stores this copy of the volume. */
 export function storedAs(volume: Volume, copy: VolumeCopy | undefined): string {
   return copy?.storedAs ?? volume.id
 }

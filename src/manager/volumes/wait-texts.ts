@@ -101,7 +101,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     volume.presence === 'missing' && node
       ? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`
       : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
-  // Data that is still on the node may be intact, and a restore would replace it.
+  // If the node has other data under the volume's name, suggest that data first: it may be intact, and restoring a backup would replace it.
   if (!copy) return volume.isReplaced ? [...others, keep, giveUp] : [keep, ...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
