@@ -1,5 +1,5 @@
 // The status messages of a missing node that the leader still waits for, either because many nodes are silent at once
-// (manager/dispatcher/loss-brake.ts) or after a restore. The message is the only record of that wait. A new field would not work: managers
+// (manager/dispatcher/eviction-limiter.ts) or after a restore. The message is the only record of that wait. A new field would not work: managers
 // of all versions replace the message when the node returns or goes down, but older ones would not clear such a field.
 
 import { mayLoseContainers } from './engine-outage.ts'

@@ -8,14 +8,14 @@ import type { Clock, Timer } from '../lib/time/clock.ts'
  * `undecided`: this manager knows no leader, or has won and still applies the log. `busy`: it leads, but many admitted workers still wait
  * for their session.
  */
-export type Standing = 'leads' | 'busy' | 'follows' | 'undecided'
+export type LeaderState = 'leads' | 'busy' | 'follows' | 'undecided'
 
 /**
  * How long a connecting worker waits for the end of an election. In a minority partition no leader is elected, so the worker is then
  * rejected and tries other managers.
  */
 const ELECTION_MS = 1_000
-const LOOK_MS = 5
+const POLL_MS = 5
 const WORKERS_PER_TURN = { least: 8, most: 64 } as const
 /**
  * One worker is admitted for each 6 ms that the last turn of the event loop took. An admission costs the leader about 3 ms, so admissions
@@ -29,15 +29,15 @@ type Decided = (isAdmitted: boolean) => void
 
 export class SessionGate {
   readonly #clock: Clock
-  readonly #standing: () => Standing
+  readonly #leaderState: () => LeaderState
   readonly #waiting: Decided[] = []
   readonly #calls: Decided[] = []
   #electionEndsMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 
-  constructor(clock: Clock, standing: () => Standing) {
+  constructor(clock: Clock, leaderState: () => LeaderState) {
     this.#clock = clock
-    this.#standing = standing
+    this.#leaderState = leaderState
   }
 
   /** Call this when Raft's leader has changed or is lost. */
@@ -64,13 +64,14 @@ export class SessionGate {
     const askedMs = this.#clock.nowMs()
     this.#timer ??= this.#clock.setTimer(delayMs, () => {
       this.#timer = undefined
-      const standing = this.#standing()
-      const waits = standing === 'busy' || (standing === 'undecided' && this.#clock.nowMs() < this.#electionEndsMs)
+      const leaderState = this.#leaderState()
+      const waits =
+        leaderState === 'busy' || (leaderState === 'undecided' && this.#clock.nowMs() < this.#electionEndsMs)
       const share = (this.#clock.nowMs() - askedMs) / TURN_MS_PER_WORKER
       const count = Math.min(WORKERS_PER_TURN.most, Math.max(WORKERS_PER_TURN.least, share))
       const due = waits ? [] : [...this.#calls.splice(0, count * CALLS_PER_WORKER), ...this.#waiting.splice(0, count)]
-      for (const decided of due) decided(standing === 'leads')
-      if (this.#calls.length + this.#waiting.length > 0) this.#decideAfter(waits ? LOOK_MS : 0)
+      for (const decided of due) decided(leaderState === 'leads')
+      if (this.#calls.length + this.#waiting.length > 0) this.#decideAfter(waits ? POLL_MS : 0)
     })
   }
 }

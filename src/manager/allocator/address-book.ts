@@ -23,10 +23,10 @@ const NONE: readonly Holding[] = []
 /** The addresses that an object has now; a task that has ended has none. */
 function holdings(object: StoreObject | undefined): readonly Holding[] {
   if (!object || (object.kind === 'task' && !holdsAddresses(object))) return NONE
-  return everGiven(object)
+  return recordedAddresses(object)
 }
 
-function everGiven(object: StoreObject): readonly Holding[] {
+function recordedAddresses(object: StoreObject): readonly Holding[] {
   if (object.kind === 'service') return object.endpoint?.virtualIps ?? NONE
   if (object.kind !== 'task' || object.attachments.length === 0) return NONE
   const given: Holding[] = []
@@ -146,7 +146,7 @@ export class AddressBook {
 
   #load(object: StoreObject, onlyNetworkId: string, view: StoreView): void {
     const holder = object.kind !== 'task' || holdsAddresses(object) ? object.id : undefined
-    for (const { networkId, address } of everGiven(object))
+    for (const { networkId, address } of recordedAddresses(object))
       if (networkId === onlyNetworkId) this.#pool(view, networkId)?.load(address, holder, object.meta.createdAt)
   }
 

@@ -31,7 +31,7 @@ import { statusAfter } from '../loop/task-status.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { AddressBook } from './address-book.ts'
 
-const MAX_TASKS_PER_LOOK = 200
+const MAX_TASKS_PER_PASS = 200
 /**
  * Services that wait for a free address also try again after this time, because no event tells them that a failed
  * proposal has given addresses back.
@@ -254,7 +254,7 @@ export class Allocator implements Controller {
   }
 
   #pass(view: StoreView, service: Service, tasks: readonly Task[], nowMs: number): Decision {
-    const batch = tasks.slice(0, MAX_TASKS_PER_LOOK)
+    const batch = tasks.slice(0, MAX_TASKS_PER_PASS)
     const units: (readonly Change[])[] = []
     let problem: Problem | undefined
     for (const task of batch) {

@@ -83,7 +83,7 @@ function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: 
  * Removes host-mode ports that are published only on some addresses of the node, if the worker is so old that it would open them
  * on all addresses.
  */
-function withoutAddressed(task: Task, featureLevel: number): Task {
+function withoutUnsupportedPorts(task: Task, featureLevel: number): Task {
   const { endpoint, serviceLabels } = task
   const keep = (port: PortConfig) =>
     port.PublishMode !== 'host' ||
@@ -218,7 +218,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, digest, needs })
-    set.push({ kind: 'task', task: refusingIfTooOld(withoutAddressed(task, level), level) })
+    set.push({ kind: 'task', task: refusingIfTooOld(withoutUnsupportedPorts(task, level), level) })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -24,7 +24,7 @@ export interface CloneGuardOptions {
 }
 
 /** A swarmd that has sent `hello` and waits for its session. */
-export interface Applicant {
+export interface Candidate {
   readonly nodeId: string
   readonly connection: Connection
   /** Identifies the worker's process across its sessions. undefined for an older worker, which does not answer a `roll-call`. */
@@ -35,13 +35,13 @@ export interface Applicant {
 }
 
 interface Waiting {
-  readonly applicant: Applicant
+  readonly candidate: Candidate
   readonly timer: Timer
   /**
    * The `roll-call` (a ping) that was sent to the new worker and to `holder`, the worker that has the node's session. undefined if the
    * leader is still waiting for the original machine to reconnect after an election.
    */
-  readonly call?: { readonly holder: Applicant; readonly number: number; readonly startedMs: Map<Connection, number> }
+  readonly call?: { readonly holder: Candidate; readonly number: number; readonly startedMs: Map<Connection, number> }
 }
 
 /**
@@ -54,7 +54,7 @@ const GONE_AFTER_MS = 3 * CLONE_REPORT_MS
 export class CloneGuard {
   readonly #options: CloneGuardOptions
   /** For each node id, the worker that opened the node's latest session. The entry is removed when that worker's connection closes. */
-  readonly #holders = new Map<string, Applicant>()
+  readonly #holders = new Map<string, Candidate>()
   readonly #waiting = new Map<Connection, Waiting>()
   /** For each node id, when a clone of that node was last seen. */
   readonly #reportedMs = new Map<string, number>()
@@ -81,40 +81,40 @@ export class CloneGuard {
    * Opens a session for a worker that has sent `hello`, or closes its connection if it is a clone. If there are signs of a clone, the
    * decision waits for a `roll-call` or for the original machine.
    */
-  evaluate(applicant: Applicant, mayWait = true): void {
+  evaluate(candidate: Candidate, mayWait = true): void {
     const { view, sessions, liveness, clock } = this.#options
-    const { nodeId, connection, runId, address } = applicant
+    const { nodeId, connection, runId, address } = candidate
     const node = view.get('node', nodeId)
     if (this.#waiting.has(connection)) return
     if (!node || runId === undefined || !hasFeature(view.cluster(), 'clones')) {
-      this.#admit(applicant)
+      this.#admit(candidate)
       return
     }
     const holder = sessions.has(nodeId) ? this.#holders.get(nodeId) : undefined
     const hasMoved = node.status.address !== '' && node.status.address !== address
-    if (holder?.runId !== undefined && holder.runId !== runId) this.#call(applicant, holder)
-    else if (holder || !hasMoved || node.status.state === 'down') this.#admit(applicant)
-    else if (node.clone?.address === address) this.#refuse(applicant)
+    if (holder?.runId !== undefined && holder.runId !== runId) this.#call(candidate, holder)
+    else if (holder || !hasMoved || node.status.state === 'down') this.#admit(candidate)
+    else if (node.clone?.address === address) this.#refuse(candidate)
     // After an election, the original machine may be about to connect, so wait for it. A connecting manager is admitted at once, because it
     // has already checked that it is not a clone.
     else if (mayWait && !node.manager && liveness.isExpected(nodeId))
       this.#waiting.set(connection, {
-        applicant,
-        timer: clock.setTimer(ANSWER_MS, () => this.#evaluateAgain(applicant)),
+        candidate,
+        timer: clock.setTimer(ANSWER_MS, () => this.#evaluateAgain(candidate)),
       })
-    else this.#admit(applicant)
+    else this.#admit(candidate)
   }
 
   answered(connection: Connection, { call: number, runsMs }: Extract<WorkerMessage, { kind: 'present' }>): void {
-    for (const { applicant, call } of [...this.#waiting.values()]) {
-      if (call?.number !== number || ![applicant.connection, call.holder.connection].includes(connection)) continue
+    for (const { candidate, call } of [...this.#waiting.values()]) {
+      if (call?.number !== number || ![candidate.connection, call.holder.connection].includes(connection)) continue
       call.startedMs.set(connection, this.#options.clock.nowMs() - runsMs)
-      const [own, holders] = [applicant, call.holder].map((one) => call.startedMs.get(one.connection))
+      const [own, holders] = [candidate, call.holder].map((one) => call.startedMs.get(one.connection))
       if (own === undefined || holders === undefined) continue
-      this.#endWait(applicant.connection)
+      this.#endWait(candidate.connection)
       // The worker that has the session can be the clone, if the original was silent or cut off when the clone connected.
-      this.#refuse(own < holders ? call.holder : applicant)
-      if (own < holders) this.#admit(applicant)
+      this.#refuse(own < holders ? call.holder : candidate)
+      if (own < holders) this.#admit(candidate)
     }
   }
 
@@ -122,8 +122,8 @@ export class CloneGuard {
   closed(nodeId: string, connection: Connection): void {
     this.#endWait(connection)
     if (this.#holders.get(nodeId)?.connection === connection) this.#holders.delete(nodeId)
-    for (const { applicant, call } of [...this.#waiting.values()])
-      if (call?.holder.connection === connection) this.#evaluateAgain(applicant)
+    for (const { candidate, call } of [...this.#waiting.values()])
+      if (call?.holder.connection === connection) this.#evaluateAgain(candidate)
   }
 
   /** Records that a clone of the node runs at this address. */
@@ -149,19 +149,19 @@ export class CloneGuard {
     }
   }
 
-  #call(applicant: Applicant, holder: Applicant): void {
+  #call(candidate: Candidate, holder: Candidate): void {
     const { liveness, clock } = this.#options
     const call = { holder, number: ++this.#calls, startedMs: new Map<Connection, number>() }
     const timer = clock.setTimer(ANSWER_MS, () => {
-      this.#endWait(applicant.connection)
-      if (call.startedMs.has(holder.connection)) applicant.connection.close(SESSION_CLOSE.expired, 'no answer came')
-      else if (this.#holders.get(holder.nodeId) === holder) this.#admit(applicant)
-      else this.evaluate(applicant, false)
+      this.#endWait(candidate.connection)
+      if (call.startedMs.has(holder.connection)) candidate.connection.close(SESSION_CLOSE.expired, 'no answer came')
+      else if (this.#holders.get(holder.nodeId) === holder) this.#admit(candidate)
+      else this.evaluate(candidate, false)
     })
-    this.#waiting.set(applicant.connection, { applicant, timer, call })
+    this.#waiting.set(candidate.connection, { candidate, timer, call })
     // Count the node as alive, so that a node with a new address is not marked down during this wait.
-    liveness.heard(applicant.nodeId, clock.nowMs())
-    for (const { connection } of [holder, applicant]) {
+    liveness.heard(candidate.nodeId, clock.nowMs())
+    for (const { connection } of [holder, candidate]) {
       try {
         connection.send(encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'roll-call', call: call.number }]))
       } catch (error) {
@@ -171,9 +171,9 @@ export class CloneGuard {
     }
   }
 
-  #evaluateAgain(applicant: Applicant): void {
-    this.#endWait(applicant.connection)
-    this.evaluate(applicant, false)
+  #evaluateAgain(candidate: Candidate): void {
+    this.#endWait(candidate.connection)
+    this.evaluate(candidate, false)
   }
 
   #endWait(connection: Connection): void {
@@ -181,12 +181,12 @@ export class CloneGuard {
     this.#waiting.delete(connection)
   }
 
-  #admit(applicant: Applicant): void {
-    this.#holders.set(applicant.nodeId, applicant)
-    applicant.admit()
+  #admit(candidate: Candidate): void {
+    this.#holders.set(candidate.nodeId, candidate)
+    candidate.admit()
   }
 
-  #refuse({ nodeId, connection, address }: Applicant): void {
+  #refuse({ nodeId, connection, address }: Candidate): void {
     connection.close(SESSION_CLOSE.clone, 'another machine is this node')
     this.reported(nodeId, address)
   }

@@ -174,7 +174,7 @@ export class DataPlaneDispatch {
    * the request only when no node sends new connections to the task.
    */
   holdsBack(nodeId: string, taskId: string): boolean {
-    return this.#sessions.get(nodeId)?.isHasty === true && this.#withdrawals.isOpen(taskId)
+    return this.#sessions.get(nodeId)?.stopsWithoutWithdrawal === true && this.#withdrawals.isOpen(taskId)
   }
 
   observe(events: readonly StoreEvent[]): void {
@@ -227,6 +227,6 @@ export class DataPlaneDispatch {
     const session = this.#sessions.get(nodeId)
     // A worker without a data plane is too old to understand `withdrawn`.
     if (session?.hasDataPlane) session.send({ kind: 'withdrawn', taskIds })
-    if (session?.isHasty) for (const taskId of taskIds) session.taskChanged(taskId)
+    if (session?.stopsWithoutWithdrawal) for (const taskId of taskIds) session.taskChanged(taskId)
   }
 }

@@ -26,9 +26,9 @@ export interface DeparturesOptions {
   readonly clock: Clock
 }
 
-interface HeardWitness {
+interface WitnessState {
   readonly connection: Connection
-  readonly testimony: WitnessReport
+  readonly report: WitnessReport
   readonly silence: Timer
   readonly heardMs: number
   isConnected: boolean
@@ -43,7 +43,7 @@ const CLOSED_BY_PEER_MS = 2_000
 export class Departures {
   readonly #options: DeparturesOptions
   readonly #leaving = new WeakSet<Session>()
-  readonly #witnesses = new Map<string, HeardWitness>()
+  readonly #witnesses = new Map<string, WitnessState>()
 
   constructor(options: DeparturesOptions) {
     this.#options = options
@@ -56,7 +56,7 @@ export class Departures {
     if (this.#leaving.has(session)) return
     this.#leaving.add(session)
     await write(nodeId, (node) => this.#away(node, PLANNED_STOP_MS))
-    const tasks = view.tasksOfNode(nodeId).filter((task) => hasStandIn(view, task))
+    const tasks = view.tasksOfNode(nodeId).filter((task) => hasOtherServingTask(view, task))
     dataPlane.bypass(nodeId, tasks, () => session.send({ kind: 'bypassed', taskIds: tasks.map(({ id }) => id) }))
   }
 
@@ -70,34 +70,34 @@ export class Departures {
     void write(session.nodeId, ({ awayUntil: _until, stoppingTaskIds: _ids, ...node }) => node)
   }
 
-  testifies(nodeId: string, connection: Connection, sequence: number, testimony: WitnessReport): void {
+  witnessReported(nodeId: string, connection: Connection, sequence: number, report: WitnessReport): void {
     const { heartbeatMs, clock } = this.#options
     const before = this.#witnesses.get(nodeId)
     before?.silence.cancel()
     const silence = clock.setTimer(heartbeatMs(), () => this.#silent(nodeId, connection))
-    this.#witnesses.set(nodeId, { connection, testimony, silence, heardMs: clock.nowMs(), isConnected: true })
+    this.#witnesses.set(nodeId, { connection, report, silence, heardMs: clock.nowMs(), isConnected: true })
     if (before && before.connection !== connection) before.connection.destroy()
     const answer: ManagerMessage = { kind: 'heartbeat-ack', sequence }
     connection.send(encode([DISPATCHER_PROTOCOL_VERSION, answer]))
-    if (!this.#options.sessions.has(nodeId)) this.#believe(nodeId, testimony)
+    if (!this.#options.sessions.has(nodeId)) this.#applyReport(nodeId, report)
   }
 
-  #believe(nodeId: string, testimony: WitnessReport): void {
+  #applyReport(nodeId: string, report: WitnessReport): void {
     const { liveness, dataPlane, clock } = this.#options
-    if (testimony.state === 'shut-down') {
+    if (report.state === 'shut-down') {
       dataPlane.gone(nodeId)
-      this.#writeAbsent(nodeId, (node) => this.#shutDown(node, testimony.stoppingTaskIds))
+      this.#writeAbsent(nodeId, (node) => this.#shutDown(node, report.stoppingTaskIds))
     } else if (this.#isAwaited(nodeId)) {
-      liveness.witnessed(nodeId, clock.nowMs(), Math.min(testimony.graceMs, testimony.silenceMs))
-      this.#writeAbsent(nodeId, (node) => (node.awayUntil ? undefined : this.#away(node, testimony.graceMs)))
+      liveness.witnessed(nodeId, clock.nowMs(), Math.min(report.graceMs, report.silenceMs))
+      this.#writeAbsent(nodeId, (node) => (node.awayUntil ? undefined : this.#away(node, report.graceMs)))
     }
   }
 
   /** Call this when a session has ended and its worker has left a witness running. The witness's last report takes effect now. */
   sessionEnded(nodeId: string): void {
     const witness = this.#witnesses.get(nodeId)
-    if (witness && (witness.isConnected || witness.testimony.state === 'shut-down'))
-      this.#believe(nodeId, witness.testimony)
+    if (witness && (witness.isConnected || witness.report.state === 'shut-down'))
+      this.#applyReport(nodeId, witness.report)
   }
 
   /**
@@ -109,9 +109,9 @@ export class Departures {
     const witness = this.#witnesses.get(nodeId)
     if (witness?.connection !== connection) return
     witness.isConnected = false
-    const { testimony, heardMs } = witness
-    if (testimony.state === 'running' && clock.nowMs() - heardMs <= CLOSED_BY_PEER_MS && this.#isAwaited(nodeId))
-      liveness.closed(nodeId, heardMs, testimony.graceMs)
+    const { report, heardMs } = witness
+    if (report.state === 'running' && clock.nowMs() - heardMs <= CLOSED_BY_PEER_MS && this.#isAwaited(nodeId))
+      liveness.closed(nodeId, heardMs, report.graceMs)
   }
 
   clear(): void {
@@ -155,7 +155,7 @@ export class Departures {
 }
 
 /** Whether a task on another node can take over this task's new connections. */
-function hasStandIn(view: StoreView, task: Task): boolean {
+function hasOtherServingTask(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || hasClientAffinity(service.spec.Labels) || !isServing(task) || task.attachments.length === 0)
     return false

@@ -98,7 +98,7 @@ export class Dispatcher {
   readonly #watch: NodeWatch
   readonly clocks: ClockWatch
   /** connections whose `hello` is not answered yet */
-  readonly #nameless = new Set<Connection>()
+  readonly #awaitingWelcome = new Set<Connection>()
   readonly #hellos: SlicedQueue
   readonly #returning: ReturningWorkers
   #scope: Scope | undefined
@@ -220,9 +220,9 @@ export class Dispatcher {
       this.#clones.clear()
       const reason = 'this manager is no longer the leader'
       for (const session of this.#sessions.values()) session.close(SESSION_CLOSE.leadershipLost, reason)
-      for (const connection of this.#nameless) connection.close(SESSION_CLOSE.leadershipLost, reason)
+      for (const connection of this.#awaitingWelcome) connection.close(SESSION_CLOSE.leadershipLost, reason)
       this.#sessions.clear()
-      this.#nameless.clear()
+      this.#awaitingWelcome.clear()
       this.#returning.clear()
       this.#departures.clear()
       this.#dataPlane.clear()
@@ -261,7 +261,7 @@ export class Dispatcher {
     const helloTimer = this.#clock.setTimer(HELLO_TIMEOUT_MS, () =>
       connection.close(SESSION_CLOSE.malformed, 'no hello came'),
     )
-    this.#nameless.add(connection)
+    this.#awaitingWelcome.add(connection)
     const handle = (work: () => void): void => {
       // A closed connection may still deliver messages.
       if (ended || scope !== this.#scope || (session && this.#sessions.get(nodeId) !== session)) return
@@ -275,7 +275,7 @@ export class Dispatcher {
     const addressOr = (given: string): string => given || hostOf(connection.remoteAddress)
     const admit = (): void =>
       handle(() => {
-        this.#nameless.delete(connection)
+        this.#awaitingWelcome.delete(connection)
         if (hello) session ??= this.#register(nodeId, connection, hello)
         hello = undefined
       })
@@ -291,8 +291,8 @@ export class Dispatcher {
         this.#hellos.add(register)
       } else if (message.kind === 'witness') {
         helloTimer.cancel()
-        this.#nameless.delete(connection)
-        this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
+        this.#awaitingWelcome.delete(connection)
+        this.#departures.witnessReported(nodeId, connection, message.sequence, message.testimony)
       } else if (message.kind === 'present') this.#clones.answered(connection, message)
       else if (message.kind === 'clone') {
         // A clone behind a NAT advertises the original machine's address. In that case, record the address that its connection comes from.
@@ -313,7 +313,7 @@ export class Dispatcher {
         ended = true
         this.#hellos.delete(register)
         helloTimer.cancel()
-        this.#nameless.delete(connection)
+        this.#awaitingWelcome.delete(connection)
         this.#departures.closed(nodeId, connection)
         if (session) this.#ended(session, goodbye)
         this.#clones.closed(nodeId, connection)

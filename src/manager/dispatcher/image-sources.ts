@@ -120,7 +120,7 @@ function originsByContainer(view: StoreView, runner: Runner, target: Node): read
   if (!service) return []
   const name = copyName(service.id, image)
   // An image from a worker cannot be verified. If it ran on a manager with access to the host, that worker could take over the cluster.
-  const needsManager = target.role === 'manager' && hasRightsOnNode(runner)
+  const needsManager = target.role === 'manager' && hasHostAccess(runner)
   const holders = imageHolders(view, service, image).flatMap(({ nodeId, status }) => {
     const node = view.get('node', nodeId)
     if (!node || node.status.state === 'down' || (needsManager && node.role !== 'manager')) return []
@@ -138,7 +138,7 @@ function originsByContainer(view: StoreView, runner: Runner, target: Node): read
   return origins
 }
 
-function hasRightsOnNode({ spec: { ContainerSpec: container }, serviceLabels }: Runner): boolean {
+function hasHostAccess({ spec: { ContainerSpec: container }, serviceLabels }: Runner): boolean {
   const reachesHost = container?.Mounts?.some(
     ({ Type = 'bind', VolumeOptions }) => Type === 'bind' || VolumeOptions?.DriverConfig?.Options?.device !== undefined,
   )

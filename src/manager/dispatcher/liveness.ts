@@ -9,11 +9,11 @@
 // - A new leader was elected: as long as after a crash, and longer while other nodes are still connecting. The leader of a large cluster
 //   needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader was stalled for so long that workers may have given up their sessions: as after an election.
-// - Many nodes of a large cluster are silent: as long as `LossBrake` spares the node, unless it has announced its stop.
+// - Many nodes of a large cluster are silent: as long as `EvictionLimiter` spares the node, unless it has announced its stop.
 
 import { returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
-import { LossBrake, type Verdict } from './loss-brake.ts'
+import { EvictionLimiter, type Verdict } from './eviction-limiter.ts'
 
 /**
  * After an election, each node that connects extends the deadline of the nodes that are still missing. The extension is this time
@@ -31,7 +31,7 @@ export class Liveness {
   readonly #broken = new Set<string>()
   /** nodes that have announced their stop */
   readonly #planned = new Set<string>()
-  #brake = new LossBrake()
+  #limiter = new EvictionLimiter()
   #lastArrivalMs = Number.NEGATIVE_INFINITY
 
   constructor(heartbeatMs: () => number) {
@@ -53,7 +53,7 @@ export class Liveness {
   }
 
   isSpared(nodeId: string): boolean {
-    return this.#brake.spares(nodeId)
+    return this.#limiter.spares(nodeId)
   }
 
   /** Whether the node has not connected since an election or a stall of the leader, or is overdue but not marked down yet. */
@@ -62,7 +62,7 @@ export class Liveness {
   }
 
   get sparesAny(): boolean {
-    return this.#brake.sparesAny
+    return this.#limiter.sparesAny
   }
 
   expectedNodes(): readonly string[] {
@@ -79,7 +79,7 @@ export class Liveness {
     if (this.#expected.delete(nodeId)) this.#lastArrivalMs = nowMs
     this.#broken.delete(nodeId)
     this.#planned.delete(nodeId)
-    this.#brake.release(nodeId)
+    this.#limiter.release(nodeId)
     this.#deadlines.set(nodeId, Math.max(nowMs, this.#restsUntil.get(nodeId) ?? nowMs) + this.#heartbeatMs())
   }
 
@@ -110,7 +110,7 @@ export class Liveness {
 
   #announces(nodeId: string): void {
     this.#planned.add(nodeId)
-    this.#brake.release(nodeId)
+    this.#limiter.release(nodeId)
   }
 
   /** A new leader gives the node time to connect: as long as after a crash, but at least `graceMs`. */
@@ -135,7 +135,7 @@ export class Liveness {
     this.#expected.clear()
     this.#broken.clear()
     this.#planned.clear()
-    this.#brake = new LossBrake()
+    this.#limiter = new EvictionLimiter()
   }
 
   /** Call this if the record of an expired node could not be written: `expire` returns the node again. */
@@ -149,10 +149,10 @@ export class Liveness {
     this.#expected.delete(nodeId)
     this.#broken.delete(nodeId)
     this.#planned.delete(nodeId)
-    this.#brake.release(nodeId)
+    this.#limiter.release(nodeId)
   }
 
-  /** The earliest deadline of a node that the `LossBrake` does not keep from going down; Infinity if there is none. */
+  /** The earliest deadline of a node that the `EvictionLimiter` does not keep from going down; Infinity if there is none. */
   get firstDeadlineMs(): number {
     let firstMs = Infinity
     for (const [nodeId, deadline] of this.#deadlines)
@@ -161,13 +161,13 @@ export class Liveness {
   }
 
   /**
-   * Lets the `LossBrake` decide which overdue nodes are spared, that is, not marked down yet. Call this before `expire`.
+   * Lets the `EvictionLimiter` decide which overdue nodes are spared, that is, not marked down yet. Call this before `expire`.
    * @param leastLosses how many nodes may always go down at once; Infinity for no limit
    * @param isDrained tells whether a node is drained. Such a node is never spared, because its tasks are replaced anyway.
    */
   spare(nowMs: number, leastLosses: number, isDrained: (nodeId: string) => boolean): Verdict {
     const silent = this.#due(nowMs).filter((nodeId) => !this.#planned.has(nodeId))
-    for (const nodeId of silent.filter(isDrained)) this.#brake.release(nodeId)
+    for (const nodeId of silent.filter(isDrained)) this.#limiter.release(nodeId)
     const due = silent.filter((nodeId) => !isDrained(nodeId))
     if (due.length === 0) return { spared: [], bypassed: [] }
     const periodMs = this.#heartbeatMs()
@@ -176,7 +176,7 @@ export class Liveness {
       return isLate && !this.#planned.has(id) ? id : []
     })
     const nodes = this.#deadlines.size
-    return this.#brake.evaluate({ due, late, nodes, leastLosses, returnMs: returnMs(periodMs) }, nowMs)
+    return this.#limiter.evaluate({ due, late, nodes, leastLosses, returnMs: returnMs(periodMs) }, nowMs)
   }
 
   /** Nodes whose deadline has passed, sorted. Each is returned once. */

@@ -44,7 +44,7 @@ export class NodeWatch {
   /** the last stall of this manager for which deadlines were extended */
   #stall: Stall | undefined
   /** when this manager became the leader; set only while some nodes count as ready although they have not connected yet */
-  #trustsSinceMs: number | undefined
+  #assumesReadySinceMs: number | undefined
   /**
    * When to start routing traffic around the nodes that have not connected since a restore: the time at which they would normally be down.
    */
@@ -63,8 +63,8 @@ export class NodeWatch {
     this.#stall = clock.stalls.at(-1)
     const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
     for (const node of nodes) liveness.expected(node.id, nowMs, awaitedForMs(node, clock.wallMs()))
-    this.#trustsSinceMs = isLarge() ? nowMs : undefined
-    this.#doubt(isLarge() ? neverTrusted(view) : nodes.map(({ id }) => id))
+    this.#assumesReadySinceMs = isLarge() ? nowMs : undefined
+    this.#markUnknown(isLarge() ? nodesUnknownAfterElection(view) : nodes.map(({ id }) => id))
   }
 
   /** Call this for each message of a session after its `hello`. */
@@ -82,13 +82,13 @@ export class NodeWatch {
   /** Call this regularly, and at `Liveness.firstDeadlineMs`. */
   look(): void {
     const { view, liveness, clock } = this.#options
-    this.#makeUpForStall()
+    this.#extendDeadlinesAfterStall()
     const nowMs = clock.nowMs()
     this.#spare(nowMs)
     const quietPeriodMs = Math.max(QUIET_PERIOD_MS.least, view.count('node') * QUIET_PERIOD_MS.perNode)
-    if (nowMs >= Math.max(this.#trustsSinceMs ?? Infinity, liveness.lastArrivalMs) + quietPeriodMs) {
-      this.#trustsSinceMs = undefined
-      this.#doubt(liveness.expectedNodes())
+    if (nowMs >= Math.max(this.#assumesReadySinceMs ?? Infinity, liveness.lastArrivalMs) + quietPeriodMs) {
+      this.#assumesReadySinceMs = undefined
+      this.#markUnknown(liveness.expectedNodes())
     }
     for (const nodeId of liveness.expire(nowMs)) this.#down(nodeId)
     if (nowMs >= this.#bypassAtMs) this.#bypassAwaited()
@@ -109,7 +109,7 @@ export class NodeWatch {
       )
   }
 
-  #doubt(nodeIds: readonly string[]): void {
+  #markUnknown(nodeIds: readonly string[]): void {
     const { liveness, write } = this.#options
     for (const nodeId of nodeIds)
       write(nodeId, (node) =>
@@ -142,7 +142,7 @@ export class NodeWatch {
    * Gives workers time to reconnect after a long stall of this manager's process. The stall itself needs no correction, because
    * `AwakeClock` does not count that time.
    */
-  #makeUpForStall(): void {
+  #extendDeadlinesAfterStall(): void {
     const { sessions, liveness, heartbeatMs, write, clock, log } = this.#options
     const { stalls } = clock
     const news = stalls.slice(this.#stall ? stalls.indexOf(this.#stall) + 1 : 0)
@@ -185,7 +185,7 @@ function awaitedForMs({ awaitedUntil, awaitedMs }: Node, nowMs: number): number 
  * run a task of a scheduled job. Such a task may have ended meanwhile, and a schedule waits for the node's report only if the node is
  * unknown.
  */
-function neverTrusted(view: StoreView): readonly string[] {
+function nodesUnknownAfterElection(view: StoreView): readonly string[] {
   const runs = view.list('service').flatMap(({ id, schedule }) => (schedule ? view.tasksOfService(id) : []))
   const withRuns = runs.flatMap((task) => (task.nodeId && !hasEnded(task) ? [task.nodeId] : []))
   return [...new Set([...view.managers().map(({ id }) => id), ...withRuns])]

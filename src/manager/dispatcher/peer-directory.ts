@@ -14,7 +14,7 @@ interface Listed {
   readonly peer: Peer
   readonly entry: RecordEntry
   /** True if the node is a hub in a cluster of any size, for example because it is a manager. */
-  readonly standsOut: boolean
+  readonly isAlwaysHub: boolean
 }
 
 export class PeerDirectory {
@@ -22,7 +22,7 @@ export class PeerDirectory {
   readonly #smallUpTo: number
   readonly #listed = new Map<string, Listed>()
   /** The node with the smallest MTU is a hub, because all nodes derive the MTU of overlays from it. */
-  #narrowest: Peer | undefined
+  #lowestMtuPeer: Peer | undefined
   #isSparse = false
 
   constructor(view: StoreView, smallUpTo = SMALL_UP_TO) {
@@ -34,12 +34,12 @@ export class PeerDirectory {
     this.clear()
     this.#isSparse = this.#view.count('node') > this.#smallUpTo
     for (const { id } of this.#view.list('node')) this.#list(id)
-    this.#findNarrowest()
+    this.#findLowestMtuPeer()
   }
 
   clear(): void {
     this.#listed.clear()
-    this.#narrowest = undefined
+    this.#lowestMtuPeer = undefined
   }
 
   nodeIds(): Iterable<string> {
@@ -52,7 +52,7 @@ export class PeerDirectory {
   }
 
   isHub(nodeId: string): boolean {
-    return !this.#isSparse || this.#narrowest?.nodeId === nodeId || this.#listed.get(nodeId)?.standsOut === true
+    return !this.#isSparse || this.#lowestMtuPeer?.nodeId === nodeId || this.#listed.get(nodeId)?.isAlwaysHub === true
   }
 
   /**
@@ -67,12 +67,12 @@ export class PeerDirectory {
     }
     const before = this.#listed.get(nodeId)
     const after = this.#list(nodeId)
-    if (isSameEntry(before?.entry, after?.entry) && before?.standsOut === after?.standsOut) return []
-    const former = this.#narrowest
-    if (former?.nodeId === nodeId) this.#findNarrowest()
-    else if (after && isNarrower(after.peer, former)) this.#narrowest = after.peer
-    if (former === this.#narrowest) return [nodeId]
-    return [nodeId, ...[former, this.#narrowest].flatMap((peer) => peer?.nodeId ?? [])]
+    if (isSameEntry(before?.entry, after?.entry) && before?.isAlwaysHub === after?.isAlwaysHub) return []
+    const former = this.#lowestMtuPeer
+    if (former?.nodeId === nodeId) this.#findLowestMtuPeer()
+    else if (after && hasLowerMtu(after.peer, former)) this.#lowestMtuPeer = after.peer
+    if (former === this.#lowestMtuPeer) return [nodeId]
+    return [nodeId, ...[former, this.#lowestMtuPeer].flatMap((peer) => peer?.nodeId ?? [])]
   }
 
   #list(nodeId: string): Listed | undefined {
@@ -87,22 +87,22 @@ export class PeerDirectory {
     // them. Managers are hubs for their control ports, and because new generations of WireGuard keys spread from them.
     const hasOwnPort = peer.port !== (this.#view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)
     const isOld = node.dataPath !== undefined && needsAllPeers(node.dataPath)
-    const standsOut = node.role === 'manager' || node.manager !== undefined || hasOwnPort || isOld
-    const listed = { peer, entry: recordEntry({ kind: 'peer', peer }, nodeId), standsOut }
+    const isAlwaysHub = node.role === 'manager' || node.manager !== undefined || hasOwnPort || isOld
+    const listed = { peer, entry: recordEntry({ kind: 'peer', peer }, nodeId), isAlwaysHub }
     this.#listed.set(nodeId, listed)
     return listed
   }
 
-  #findNarrowest(): void {
-    this.#narrowest = undefined
-    for (const { peer } of this.#listed.values()) if (isNarrower(peer, this.#narrowest)) this.#narrowest = peer
+  #findLowestMtuPeer(): void {
+    this.#lowestMtuPeer = undefined
+    for (const { peer } of this.#listed.values()) if (hasLowerMtu(peer, this.#lowestMtuPeer)) this.#lowestMtuPeer = peer
   }
 }
 
 /**
  * Whether `peer` has a smaller MTU than `other`. With equal MTUs, the lower node number wins, so that all managers choose the same node.
  */
-function isNarrower(peer: Peer, other: Peer | undefined): boolean {
+function hasLowerMtu(peer: Peer, other: Peer | undefined): boolean {
   if (peer.mtu === 0) return false
   return !other || peer.mtu < other.mtu || (peer.mtu === other.mtu && peer.number < other.number)
 }

@@ -10,7 +10,7 @@ const TURNS_PER_SECOND = 500
  * A turn is the right to send one message. Unused turns accumulate up to this limit, so that each node can get two messages without delay.
  */
 const SAVED_TURNS = { base: 100, perSession: 2 }
-const LOOK_MS = 20
+const POLL_MS = 20
 
 /** Sends the data plane records that a session has collected. */
 type Flush = () => void
@@ -70,6 +70,6 @@ export class RecordPacer {
       this.#due.delete(flush)
       this.#sending.add(flush)
     }
-    this.#timer = this.#due.size > 0 ? this.#clock.setTimer(LOOK_MS, () => this.#serve()) : undefined
+    this.#timer = this.#due.size > 0 ? this.#clock.setTimer(POLL_MS, () => this.#serve()) : undefined
   }
 }

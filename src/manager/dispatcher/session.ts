@@ -42,7 +42,7 @@ const LARGE_MESSAGE_BYTES = 4 * 1024 * 1024
  * 64 MiB wait, so this limit leaves room for one more message of any size.
  */
 const PACED_BYTES = 8 * 1024 * 1024
-const PACED_LOOK_MS = 10
+const PACED_POLL_MS = 10
 /**
  * A worker that reads too slowly loses its session if its queue exceeds the node's full set of assignments by this many items. Sending the
  * full set in a new session is then cheaper than sending the queue.
@@ -110,7 +110,7 @@ export class Session {
    * True for an older worker, which stops a task at most a second after the request, even if other nodes still send the task new
    * connections.
    */
-  readonly isHasty: boolean
+  readonly stopsWithoutWithdrawal: boolean
   readonly #dataPlane: NodeDataPlane | undefined
   /** The digests that the worker has received; undefined for older workers, which cannot resume a session. */
   readonly #sentDigests: SentDigests | undefined
@@ -168,7 +168,7 @@ export class Session {
     if (options.featureLevel >= LEVELS.dataPlane)
       this.#dataPlane = new NodeDataPlane({ ...options, changed: (change) => this.#recordChanged(change) })
     this.hasDataPlane = this.#dataPlane !== undefined
-    this.isHasty = this.#dataPlane !== undefined && !options.awaitsWithdrawals
+    this.stopsWithoutWithdrawal = this.#dataPlane !== undefined && !options.awaitsWithdrawals
   }
 
   /** The worker's kernel has applied all messages up to `sequence`. */
@@ -219,7 +219,7 @@ export class Session {
   /** A task of this node has changed. All changes of one turn of the event loop are sent together. */
   taskChanged(taskId: string): void {
     this.#dirty.add(taskId)
-    if (this.#started && this.#open) this.#pacer.hurry(this.#lookAtTasks)
+    if (this.#started && this.#open) this.#pacer.hurry(this.#handleChangedTasks)
   }
 
   /** The ingress network, which every node uses, was added, replaced or removed. */
@@ -244,7 +244,7 @@ export class Session {
     this.#nextFlush?.timer?.cancel()
     this.#pacer.cancel(this.#flush)
     this.#paceTimer?.cancel()
-    this.#pacer.cancel(this.#lookAtTasks)
+    this.#pacer.cancel(this.#handleChangedTasks)
     this.#waiting = []
     this.#dataPlane?.close()
   }
@@ -273,7 +273,7 @@ export class Session {
    * Handles changed tasks. If the node's assignments have changed, they are sent at once. Most changes are the worker's own status reports,
    * which affect only data plane records, and those wait for the pacer.
    */
-  readonly #lookAtTasks = (): void => {
+  readonly #handleChangedTasks = (): void => {
     if (this.#dirty.size === 0) return
     const objects = this.#takeObjects()
     if (objects.set.length + objects.removed.length > 0) this.#sendChanges(objects)
@@ -358,7 +358,7 @@ export class Session {
   #sendWaiting(): void {
     while (this.#open && this.#waiting.length > 0) {
       if (this.#connection.bufferedBytes >= PACED_BYTES) {
-        this.#paceTimer ??= this.#clock.setTimer(PACED_LOOK_MS, () => {
+        this.#paceTimer ??= this.#clock.setTimer(PACED_POLL_MS, () => {
           this.#paceTimer = undefined
           this.#sendWaiting()
         })

@@ -10,7 +10,7 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { sectionsOf } from '../../traefik/traefik-middlewares.ts'
 import { traefikService } from '../../traefik/traefik-services.ts'
 import type { StoreView } from '../store/types.ts'
-import { isApart, type RouteReader } from './service-routes.ts'
+import { type RouteReader, usesHostOrNoNetwork } from './service-routes.ts'
 
 /** Matches hosts that mean the proxy itself (localhost, 127.x, 0.x) or the tasks behind it (240.x, the default back-end subnet). */
 const OWN_ADDRESS = /^(127|0|240)\.[\d.]+$|(^|\.)localhost$/
@@ -95,7 +95,7 @@ export class RoutePeers {
       const names = found.map(({ spec }) => spec.Name ?? '').sort()
       throw new ValueError(`the name fits several services: ${names.slice(0, 3).join(', ')}`)
     }
-    if (service && isApart(service.spec))
+    if (service && usesHostOrNoNetwork(service.spec))
       throw new ValueError(`the proxy cannot reach ${service.spec.Name} on the network host or none`)
     return service
   }

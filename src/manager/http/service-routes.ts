@@ -46,7 +46,7 @@ export function routeReader(view: StoreView): RouteReader {
           borrows = true
           return shared(name)
         })
-    if (isApart(spec) && found.routes.length > 0) return UNREACHABLE
+    if (usesHostOrNoNetwork(spec) && found.routes.length > 0) return UNREACHABLE
     if (!borrows) parsed.set(spec, found)
     return found
   }
@@ -61,7 +61,7 @@ export function middlewareFinder(view: StoreView): (name: string) => Middleware 
   }
 }
 
-export function isApart({ TaskTemplate }: ServiceSpec): boolean {
+export function usesHostOrNoNetwork({ TaskTemplate }: ServiceSpec): boolean {
   return (TaskTemplate?.Networks ?? []).some(({ Target }) => Target === 'host' || Target === 'none')
 }
 

@@ -31,7 +31,7 @@ type Work<T> = (way: Way, signal: AbortSignal) => Promise<T>
 interface Detour {
   readonly nodeIds: readonly string[]
   readonly reason: string
-  /** The port and the state of both nodes when the link failed. The detour applies only while `#circumstances` returns the same. */
+  /** The port and the state of both nodes when the link failed. The detour applies only while `#linkConditions` returns the same. */
   readonly circumstances: string
   avoidUntilMs: number
 }
@@ -47,7 +47,7 @@ export class Links {
 
   /** The pairs of nodes whose last transfer passed through the leader, and why. */
   detours(): readonly Pick<Detour, 'nodeIds' | 'reason'>[] {
-    return [...this.#detours.values()].filter((one) => one.circumstances === this.#circumstances(one.nodeIds))
+    return [...this.#detours.values()].filter((one) => one.circumstances === this.#linkConditions(one.nodeIds))
   }
 
   /**
@@ -61,7 +61,7 @@ export class Links {
     const [one, other] = nodeIds.map((id) => view.get('node', id))
     if (!one || !other) throw new CodedError('NODE_UNREACHABLE', 'a node has left the cluster', { retryable: true })
     let detour = this.#detours.get(keyOf(nodeIds))
-    if (detour?.circumstances !== this.#circumstances(nodeIds) || detour.avoidUntilMs <= clock.nowMs()) {
+    if (detour?.circumstances !== this.#linkConditions(nodeIds) || detour.avoidUntilMs <= clock.nowMs()) {
       let isLinked = false
       try {
         return await this.#linked([one, other], port, signal, (way, linked) => {
@@ -106,7 +106,7 @@ export class Links {
     const [key, code] = [keyOf(nodeIds), errorCode(error)]
     const reason = reasonOf(error)
     const avoidUntilMs = code === NO_CONNECTION || code === LINK_BROKEN ? clock.nowMs() + AVOID_MS : 0
-    const detour: Detour = { nodeIds, reason, circumstances: this.#circumstances(nodeIds), avoidUntilMs }
+    const detour: Detour = { nodeIds, reason, circumstances: this.#linkConditions(nodeIds), avoidUntilMs }
     if (this.#detours.get(key)?.reason !== reason) log.info({ nodeIds, reason }, 'transfers pass through the leader')
     this.#detours.delete(key)
     this.#detours.set(key, detour)
@@ -119,7 +119,7 @@ export class Links {
    * A text that changes when the transfer port changes, or when one of the nodes restarts or gets another address. A failed link is avoided
    * only while this text stays the same.
    */
-  #circumstances(nodeIds: readonly string[]): string {
+  #linkConditions(nodeIds: readonly string[]): string {
     const nodes = nodeIds.toSorted().map((id) => this.#options.view.get('node', id))
     return [this.#port(), ...nodes.flatMap((node) => [node?.status.address, node?.readySince])].join()
   }
@@ -175,10 +175,10 @@ export interface End {
 
 /** @throws {CodedError} NO_CONNECTION; LINK_UNHEARD if neither node can listen; the errors of the commands */
 async function connectEnds(ends: readonly [End, End], port: number): Promise<void> {
-  const deaf = await Promise.all(ends.map(async (end) => problemOf(end, await end.command.expect('listening'))))
-  if (deaf.every(Boolean)) throw new CodedError('LINK_UNHEARD', deaf.join('; '))
+  const listenErrors = await Promise.all(ends.map(async (end) => problemOf(end, await end.command.expect('listening'))))
+  if (listenErrors.every(Boolean)) throw new CodedError('LINK_UNHEARD', listenErrors.join('; '))
   const dials = ends.map(async ({ command }, at) => {
-    if (deaf[1 - at]) return deaf[1 - at]!
+    if (listenErrors[1 - at]) return listenErrors[1 - at]!
     const { address } = ends[1 - at]!.node.status
     command.tunnel.sendNote({ kind: 'dial', address: `${isIPv6(address) ? `[${address}]` : address}:${port}` })
     return problemOf(ends[at]!, await command.expect('dialed'))

@@ -67,7 +67,7 @@ export class RoleManager {
           continue
         }
         changed = false
-        if (!(await this.#removeStrangers())) {
+        if (!(await this.#removeStaleMembers())) {
           changed = true
           await sleep(clock, RETRY_MS, signal)
         }
@@ -90,7 +90,7 @@ export class RoleManager {
    * consensus group.
    * @returns false if another attempt is necessary
    */
-  async #removeStrangers(): Promise<boolean> {
+  async #removeStaleMembers(): Promise<boolean> {
     const { view, consensus, log } = this.#options
     for (const { raftId, nodeId } of consensus.members()) {
       const node = view.get('node', nodeId)

@@ -8,7 +8,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { NodeInfo } from '../placement/node-info.ts'
-import { waitsInRoom } from '../placement/slot-room.ts'
+import { awaitsSharedResources } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { asJob } from '../tasks/job-runs.ts'
@@ -73,7 +73,7 @@ function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonl
       const placement = ((service && asJob(service).spec.TaskTemplate) ?? task.spec).Placement
       if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsUpdate(view, task, node)) return true
       const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
-      const room = kept.roomFor(task, waitsInRoom(task))
+      const room = kept.roomFor(task, awaitsSharedResources(task))
       if ((NanoCPUs > 0 && NanoCPUs > room.freeNanoCpus) || (MemoryBytes > 0 && MemoryBytes > room.freeMemoryBytes))
         return total !== undefined
       if (!room.freeGenericResources().covers(task.genericResources)) return true

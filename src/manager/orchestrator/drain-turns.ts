@@ -18,7 +18,7 @@ const DEADLINE_MS = 5 * 60_000
  * How often a drain is checked. A change of any task of the service may let the next replica move, but most such changes trigger no
  * reconciliation.
  */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 
 interface Move {
   readonly slot: StandingSlot
@@ -36,7 +36,7 @@ export function stepDrain(plan: ServicePlan, slots: readonly StandingSlot[]): re
     return old ? [{ slot, old, successor: newest(slot.live.filter((task) => task !== old)) }] : []
   })
   if (moves.length === 0) return slots
-  plan.lookAgainAt(plan.nowMs + LOOK_MS)
+  plan.requeueAt(plan.nowMs + POLL_MS)
   for (const { old, successor } of dueMoves(plan, slots, moves)) {
     if (successor && !plan.isFull) plan.add(...handOver(plan, [old], successor))
   }
@@ -59,11 +59,11 @@ function dueMoves(plan: ServicePlan, slots: readonly StandingSlot[], moves: read
 
 /** Whether the slot does not serve now, but may recover without intervention. */
 function isComing({ live }: StandingSlot): boolean {
-  return !live.some(serves) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
+  return !live.some(serves) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isStartedRestart(task))
 }
 
 /** Whether the task was created by a restart and is past its start: it runs or has ended. */
-function isNewcomer(task: Task): boolean {
+function isStartedRestart(task: Task): boolean {
   return task.origin?.kind === 'restart' && !isStarting(task)
 }
 

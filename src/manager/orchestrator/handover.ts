@@ -64,6 +64,6 @@ export function dismiss(plan: ServicePlan, task: Task): readonly Change[] {
 export function isDelayed(plan: ServicePlan, task: Task): boolean {
   if (task.desiredState !== 'ready' || isFromTheFuture(parseTime(task.meta.createdAt), plan.nowMs)) return false
   const atMs = startsAtMs(plan.service, task)
-  if (atMs > plan.nowMs) plan.lookAgainAt(atMs)
+  if (atMs > plan.nowMs) plan.requeueAt(atMs)
   return atMs > plan.nowMs
 }

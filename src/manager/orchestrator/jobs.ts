@@ -132,6 +132,6 @@ export function reconcileStepJob(plan: ServicePlan, job: StepJob, [task]: readon
   if (!task || !isLive(task) || hasEnded(task)) return
   const limitMs = endOfWatch(parseTime(task.meta.createdAt), job.timeoutMs, plan)
   const late = { obstacle: task.nodeId === '' ? task.status.error : '' }
-  if (limitMs > plan.nowMs) plan.lookAgainAt(limitMs)
+  if (limitMs > plan.nowMs) plan.requeueAt(limitMs)
   else plan.updateService({ preStartOf: { ...job, late } }, ...plan.stop(task, 'shutdown'))
 }

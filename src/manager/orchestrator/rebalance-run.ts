@@ -17,12 +17,12 @@ export interface MoveUnderWay {
   readonly stage: 'starting' | 'stopping' | 'watching'
 }
 
-export interface RunAccount {
+export interface RebalanceProgress {
   readonly underWay: readonly MoveUnderWay[]
   /** why the rebalancing has to stop; undefined if it may continue */
   readonly failure: string | undefined
   /** when the next monitor period of a move ends; undefined if no move is being monitored */
-  readonly lookAgainAtMs: number | undefined
+  readonly nextCheckMs: number | undefined
 }
 
 export function isRebalancing(service: Service): service is Service & { readonly rebalance: Rebalance } {
@@ -43,11 +43,11 @@ export function accountOf(
   service: Service,
   run: Rebalance,
   time: Pick<ReconcileContext, 'nowMs' | 'stalls' | 'steadySinceMs'>,
-): RunAccount {
+): RebalanceProgress {
   const { monitorMs } = updateSettings(service.spec.UpdateConfig)
   const underWay: MoveUnderWay[] = []
   let failure: string | undefined
-  let lookAgainAtMs = Number.POSITIVE_INFINITY
+  let nextCheckMs = Number.POSITIVE_INFINITY
   for (const task of view.tasksOfService(service.id)) {
     if (task.origin?.kind !== 'move' || task.origin.rebalanceId !== run.id) continue
     const { state, error } = task.status
@@ -64,8 +64,8 @@ export function accountOf(
       const endMs = endOfWatch(parseTime(task.meta.updatedAt), monitorMs, time)
       if (endMs <= time.nowMs) continue
       add('watching')
-      lookAgainAtMs = Math.min(lookAgainAtMs, endMs)
+      nextCheckMs = Math.min(nextCheckMs, endMs)
     }
   }
-  return { underWay, failure, lookAgainAtMs: Number.isFinite(lookAgainAtMs) ? lookAgainAtMs : undefined }
+  return { underWay, failure, nextCheckMs: Number.isFinite(nextCheckMs) ? nextCheckMs : undefined }
 }

@@ -55,7 +55,7 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
       delayed.push(task)
     } else {
       // After an interrupted update, a slot may have two tasks. If the other task continues, this task needs no successor.
-      if (succeeded || slot.live.some((other) => other !== task && makesNeedless(plan, other))) {
+      if (succeeded || slot.live.some((other) => other !== task && makesRestartUnnecessary(plan, other))) {
         plan.add(...plan.stop(task, 'shutdown'))
       } else {
         // If an update begins in this pass, it counts the slots with an outdated task. This slot must be among them, so
@@ -93,7 +93,7 @@ function standsInFor(plan: ServicePlan, task: Task): boolean {
  * Whether this task makes it unnecessary to restart another task of its slot. During a paused update, an old task that still serves is
  * enough, so the failed new task is not restarted beside it.
  */
-function makesNeedless(plan: ServicePlan, task: Task): boolean {
+function makesRestartUnnecessary(plan: ServicePlan, task: Task): boolean {
   const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && serves(task) && !plan.hasLostNode(task)
   return outlastsUpdate || standsInFor(plan, task)
 }
@@ -115,7 +115,7 @@ function recover(plan: ServicePlan, task: Task): boolean {
   if (!task.failures || !isRunning(task)) return false
   const atMs = endOfWait(parseTime(task.meta.updatedAt), RECOVERED_AFTER_MS, plan.nowMs)
   if (atMs > plan.nowMs) {
-    plan.lookAgainAt(atMs)
+    plan.requeueAt(atMs)
     return false
   }
   plan.add(plan.update(task, { failures: 0 }))
@@ -238,7 +238,7 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
   const stopping = unended.filter((one) => writesToMount(one) || !plan.node(one.nodeId)?.description.EngineProblem)
   const latestMs = endOfWatch(dueMs(task), startsAtLatestMs(task, stopping) - dueMs(task), plan)
   if (stopping.length > 0 && latestMs > plan.nowMs) {
-    plan.lookAgainAt(latestMs)
+    plan.requeueAt(latestMs)
     return false
   }
   plan.add(plan.update(task, { desiredState: plan.runningState }))
@@ -268,7 +268,7 @@ function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
 }
 
 /** Whether a task that must leave its node may run on for a while, because the node is only drained and the task will get a successor. */
-function mayLinger(plan: ServicePlan, slot: Slot, task: Task): boolean {
+function mayOutlastDrain(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const { service } = plan
   if (slot.nodeId !== '' || isJob(service.spec) || isDown(plan.node(task.nodeId))) return false
   return shouldRestart(service, task, slot.tasks)
@@ -276,14 +276,14 @@ function mayLinger(plan: ServicePlan, slot: Slot, task: Task): boolean {
 
 /** Whether a task on a drained node keeps running until its successor runs, because the service has the update order start-first. */
 function movesFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  return plan.startsFirst && !isBeforeTurn(task) && mayLinger(plan, slot, task)
+  return plan.startsFirst && !isBeforeTurn(task) && mayOutlastDrain(plan, slot, task)
 }
 
 /** Whether a task on a drained node keeps running until its successor is prepared and drain-turns.ts lets its slot move. */
 export function leavesInTurn(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (!plan.preparesFirst || !isRunning(task) || !plan.hasLostNode(task)) return false
   if (slot.live.some((other) => other !== task && isRunning(other))) return false
-  return mayLinger(plan, slot, task) && (!plan.startsFirst || slot.live.some(isBeforeTurn))
+  return mayOutlastDrain(plan, slot, task) && (!plan.startsFirst || slot.live.some(isBeforeTurn))
 }
 
 function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {

@@ -22,7 +22,7 @@ import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
 
-const MAX_REMOVALS_PER_LOOK = 1_000
+const MAX_REMOVALS_PER_PASS = 1_000
 
 const RECONCILERS: Readonly<Record<ServiceKind, (plan: ServicePlan, tasks: readonly Task[]) => void>> = {
   replicated: reconcileReplicated,
@@ -182,7 +182,7 @@ function isReplacement(task: Task, view: StoreView): boolean {
 
 function removeTasks(tasks: readonly Task[], nowMs: number): Decision {
   const left = tasks.filter((task) => task.desiredState !== 'remove')
-  const units = left.slice(0, MAX_REMOVALS_PER_LOOK).map((task) => [updateTo({ ...task, desiredState: 'remove' })])
-  const requeueAtMs = left.length > MAX_REMOVALS_PER_LOOK ? nowMs : undefined
+  const units = left.slice(0, MAX_REMOVALS_PER_PASS).map((task) => [updateTo({ ...task, desiredState: 'remove' })])
+  const requeueAtMs = left.length > MAX_REMOVALS_PER_PASS ? nowMs : undefined
   return { transactions: packChanges(units), requeueAtMs }
 }

@@ -165,14 +165,14 @@ export class ServicePlan {
 
   get isFull(): boolean {
     if (this.#changes < MAX_CHANGES) return false
-    this.lookAgainAt(this.nowMs)
+    this.requeueAt(this.nowMs)
     return true
   }
 
   /** Whether the maximum number of starting tasks is reached. If it is, another pass follows after a short pause. */
   isCrowded(starting: number): boolean {
     if (starting < MAX_STARTING) return false
-    this.lookAgainAt(this.nowMs + STARTING_PAUSE_MS)
+    this.requeueAt(this.nowMs + STARTING_PAUSE_MS)
     return true
   }
 
@@ -180,7 +180,7 @@ export class ServicePlan {
     return this.#serviceWritten
   }
 
-  lookAgainAt(atMs: number): void {
+  requeueAt(atMs: number): void {
     this.#requeueAtMs = Math.min(this.#requeueAtMs ?? Number.POSITIVE_INFINITY, atMs)
   }
 
@@ -227,7 +227,7 @@ export class ServicePlan {
   }
 
   decision(): Decision {
-    if (this.#units.length > 0) this.lookAgainAt(this.nowMs)
+    if (this.#units.length > 0) this.requeueAt(this.nowMs)
     return { transactions: packChanges(this.#units), requeueAtMs: this.#requeueAtMs }
   }
 }

@@ -12,7 +12,7 @@ import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from '../ta
 import { hasEnded, isOlder, newest } from '../tasks/slots.ts'
 
 /** The most tasks that one pass removes. It is the limit of changes in a transaction. */
-const MAX_REMOVALS_PER_LOOK = 200
+const MAX_REMOVALS_PER_PASS = 200
 
 interface SlotKey {
   readonly serviceId: string
@@ -69,11 +69,11 @@ export class TaskReaper implements Controller {
     const excess = excessOf(kept, view.get('service', slot.serviceId), view.cluster())
     const superfluous = [...removed, ...excess.filter((task) => !keepsRoom(view, task))]
     const changes = superfluous
-      .slice(0, MAX_REMOVALS_PER_LOOK)
+      .slice(0, MAX_REMOVALS_PER_PASS)
       .map(({ id, meta }): Change => ({ kind: 'remove', objectKind: 'task', id, expectedVersion: meta.version }))
     return {
       transactions: changes.length > 0 ? [changes] : [],
-      requeueAtMs: superfluous.length > MAX_REMOVALS_PER_LOOK ? nowMs : undefined,
+      requeueAtMs: superfluous.length > MAX_REMOVALS_PER_PASS ? nowMs : undefined,
     }
   }
 }

@@ -116,7 +116,7 @@ export function isOverdue(plan: ServicePlan, task: Task, withinMs: number | unde
   const sinceMs = dueMs(task)
   const deadlineMs = isFromTheFuture(sinceMs, plan.nowMs) ? sinceMs + withinMs : endOfWatch(sinceMs, withinMs, plan)
   if (deadlineMs <= plan.nowMs) return true
-  plan.lookAgainAt(deadlineMs)
+  plan.requeueAt(deadlineMs)
   return false
 }
 

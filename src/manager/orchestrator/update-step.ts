@@ -187,7 +187,7 @@ export class UpdateStep {
     const freeMs = endOfWait(settledMs, this.#settings.delayMs, nowMs)
     if (freeMs > nowMs) {
       this.#places++
-      this.#plan.lookAgainAt(freeMs)
+      this.#plan.requeueAt(freeMs)
     }
     return made.settledAt === undefined ? [this.#plan.update(made, { settledAt: formatTime(nowMs) })] : []
   }
@@ -263,7 +263,7 @@ export class UpdateStep {
     // If the successor has no node, stop the old task anyway after a short wait. Another waiting task may hold the resources that the
     // successor needs, as when two services swap nodes.
     const givesWayMs = endOfWait(parseTime(successor.meta.updatedAt), ROOM_RETRY_MS, plan.nowMs)
-    if (stage === 'no-node' && givesWayMs > plan.nowMs) plan.lookAgainAt(givesWayMs)
+    if (stage === 'no-node' && givesWayMs > plan.nowMs) plan.requeueAt(givesWayMs)
     else if (stage !== 'preparing') this.#prepared.push({ old, successor })
   }
 
@@ -273,7 +273,7 @@ export class UpdateStep {
     const obstacle = old && this.#plan.room.claim(old)
     if (obstacle === undefined) return false
     this.#lack ??= { kind: 'node', text: obstacle }
-    this.#plan.lookAgainAt(this.#plan.nowMs + ROOM_RETRY_MS)
+    this.#plan.requeueAt(this.#plan.nowMs + ROOM_RETRY_MS)
     return true
   }
 

@@ -66,7 +66,7 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
     actOnFailure(plan, `after ${withinMs / 1000}s ${lacksNode ? 'with' : 'as'} ${obstacle.text}`, going)
   } else if (since === undefined || service.updateStatus?.Message !== message) {
     show(message, { ...going, waitsSince: since ?? formatTime(nowMs), waitsFor: obstacle.kind, lastSlotDoneAt: '' })
-  } else if (withinMs !== undefined) plan.lookAgainAt(endOfWatch(parseTime(since), withinMs, plan))
+  } else if (withinMs !== undefined) plan.requeueAt(endOfWatch(parseTime(since), withinMs, plan))
 }
 
 function newProgress(plan: ServicePlan, totalSlots: number): UpdateProgress {
@@ -96,12 +96,12 @@ function finish(
     const watchMs = delayMs >= monitorMs ? delayMs + 1_000 : monitorMs
     if (!progress.lastSlotDoneAt) {
       plan.updateService({ updateProgress: { ...progress, lastSlotDoneAt: formatTime(nowMs) } })
-      plan.lookAgainAt(nowMs + watchMs)
+      plan.requeueAt(nowMs + watchMs)
       return
     }
     const endMs = endOfWatch(parseTime(progress.lastSlotDoneAt), watchMs, plan)
     if (endMs > nowMs) {
-      plan.lookAgainAt(endMs)
+      plan.requeueAt(endMs)
       return
     }
   }

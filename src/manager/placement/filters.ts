@@ -345,11 +345,11 @@ export function explain(filters: readonly Filter[], nodes: Iterable<NodeInfo>): 
   const all = [...nodes]
   const tally = new Tally()
   for (const info of all) tally.add(firstRefusing(filters, info))
-  return tally.explain(filters, (filter) => firstSaid(filters, filter, all))
+  return tally.explain(filters, (filter) => firstReportedCause(filters, filter, all))
 }
 
 /** The cause reported by the first node that `filter` refuses, as a suffix for an explanation. */
-export function firstSaid(filters: readonly Filter[], filter: Filter, nodes: Iterable<NodeInfo>): string {
+export function firstReportedCause(filters: readonly Filter[], filter: Filter, nodes: Iterable<NodeInfo>): string {
   if (filter.reason)
     for (const info of nodes) if (firstRefusing(filters, info) === filter) return `: ${filter.reason(info)}`
   return ''

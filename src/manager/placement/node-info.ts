@@ -4,7 +4,7 @@
 import type { Node, Task } from '../../api/objects.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
-import { type SlotRoom, slotKey, slotRoom, waitsInRoom } from './slot-room.ts'
+import { awaitsSharedResources, type SlotRoom, slotKey, slotRoom } from './slot-room.ts'
 
 /** A task's failure counts against its node for this long, but only for tasks of the same service and spec version. */
 const FAILURE_MEMORY_MS = 5 * 60_000
@@ -25,13 +25,13 @@ function isActive(task: Task): boolean {
   return isLive(task) && !hasEnded(task)
 }
 
-function countsAlike(a: Task, b: Task): boolean {
+function countsTheSame(a: Task, b: Task): boolean {
   const hasSameNeeds = a.spec === b.spec && a.endpoint === b.endpoint && a.genericResources === b.genericResources
   return (
     hasSameNeeds &&
     a.desiredState === b.desiredState &&
     hasEnded(a) === hasEnded(b) &&
-    waitsInRoom(a) === waitsInRoom(b)
+    awaitsSharedResources(a) === awaitsSharedResources(b)
   )
 }
 
@@ -146,7 +146,7 @@ export class NodeInfo implements Room {
   /** Adds or replaces a task. Returns false if the node's sums stay the same, as they do after most status changes. */
   put(task: Task): boolean {
     const old = this.#tasks.get(task.id)
-    if (old && countsAlike(old, task)) return false
+    if (old && countsTheSame(old, task)) return false
     if (old) this.#count(old, -1)
     this.#tasks.set(task.id, task)
     this.#count(task, 1)

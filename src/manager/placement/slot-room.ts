@@ -32,7 +32,10 @@ export function slotRoom(given: readonly Task[]): SlotRoom {
     return { nanoCpus, memoryBytes, generic: first.genericResources, replicas: placesOf(first) }
   }
   const tasks = given.filter((task) => !hasEnded(task) || task === newest(given))
-  const turns = [tasks.filter((task) => !waitsInRoom(task)), ...tasks.filter(waitsInRoom).map((task) => [task])]
+  const turns = [
+    tasks.filter((task) => !awaitsSharedResources(task)),
+    ...tasks.filter(awaitsSharedResources).map((task) => [task]),
+  ]
   const most = (need: (task: Task) => number | undefined): number =>
     Math.max(...turns.map((turn) => turn.reduce((sum, task) => sum + (need(task) ?? 0), 0)))
   return {
@@ -48,7 +51,7 @@ function placesOf(task: Task): number {
 }
 
 /** Whether the task will take over its predecessor's resources and has not been told to start, so that it uses none of its own yet. */
-export function waitsInRoom({ sharesRoom, desiredState, status }: Task): boolean {
+export function awaitsSharedResources({ sharesRoom, desiredState, status }: Task): boolean {
   if (!sharesRoom || compareTaskStates(status.state, 'ready') > 0) return false
   return desiredState === 'ready' || !isToRun(desiredState)
 }

@@ -12,7 +12,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { newTask } from '../orchestrator/new-task.ts'
-import { accountOf, isRebalancing, type MoveUnderWay, type RunAccount } from '../orchestrator/rebalance-run.ts'
+import { accountOf, isRebalancing, type MoveUnderWay, type RebalanceProgress } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
@@ -90,7 +90,7 @@ class Pass {
   readonly #view: StoreView
   readonly #context: ReconcileContext
   readonly #map: () => ClusterMap
-  readonly #waiting: { readonly service: Rebalanced; readonly account: RunAccount }[] = []
+  readonly #waiting: { readonly service: Rebalanced; readonly account: RebalanceProgress }[] = []
   readonly #units: (readonly Change[])[] = []
   readonly #underWay: MoveUnderWay[] = []
   #places = 0
@@ -105,7 +105,7 @@ class Pass {
   look(service: Rebalanced): void {
     const run = service.rebalance
     const account = accountOf(this.#view, service, run, this.#context)
-    const { underWay, failure, lookAgainAtMs } = account
+    const { underWay, failure, nextCheckMs } = account
     const message = failure ?? volumeFailure(this.#view, service, run) ?? this.#stuck(run, account)
     if (message !== undefined) {
       this.#end(service, 'stopped', message)
@@ -113,7 +113,7 @@ class Pass {
     }
     this.#places += underWay.length
     this.#underWay.push(...underWay)
-    if (lookAgainAtMs !== undefined) this.#lookAgainAt(lookAgainAtMs)
+    if (nextCheckMs !== undefined) this.#requeueAt(nextCheckMs)
     // While a volume of the service moves, only count that as a move in progress. The volume's move replaces the task by itself, and has no
     // time limit.
     if (movingVolume(this.#view, service)) this.#places++
@@ -145,19 +145,19 @@ class Pass {
     }
   }
 
-  #lookAgainAt(atMs: number): void {
+  #requeueAt(atMs: number): void {
     this.#requeueAtMs = Math.min(this.#requeueAtMs, atMs)
   }
 
   /**
    * If a move takes too long, returns a text that says so, and the rebalancing has to end. Otherwise returns undefined.
    */
-  #stuck(run: Rebalance, { underWay }: RunAccount): string | undefined {
+  #stuck(run: Rebalance, { underWay }: RebalanceProgress): string | undefined {
     const slow = underWay.find(({ stage }) => stage !== 'watching')
     if (!slow) return undefined
     const endMs = endOfWatch(parseTime(run.steppedAt), NO_PROGRESS_MS, this.#context)
     if (endMs > this.#context.nowMs) {
-      this.#lookAgainAt(endMs)
+      this.#requeueAt(endMs)
       return undefined
     }
     const { task, stage } = slow
@@ -170,15 +170,15 @@ class Pass {
     const { waitsSince } = service.rebalance
     if (waitsSince === '') {
       this.#write(service, { waitsSince: formatTime(nowMs) })
-      this.#lookAgainAt(nowMs + NO_PROGRESS_MS)
+      this.#requeueAt(nowMs + NO_PROGRESS_MS)
       return
     }
     const endMs = endOfWatch(parseTime(waitsSince), NO_PROGRESS_MS, this.#context)
     if (endMs <= nowMs) this.#end(service, 'stopped', `${reason}, for ${NO_PROGRESS_MS / 60_000} minutes`)
-    else this.#lookAgainAt(endMs)
+    else this.#requeueAt(endMs)
   }
 
-  #begin(service: Rebalanced, { underWay }: RunAccount, balance: Balance): void {
+  #begin(service: Rebalanced, { underWay }: RebalanceProgress, balance: Balance): void {
     const { rebalance: run } = service
     const { nowMs, random } = this.#context
     const isEncryptedHere = (networkId: string) => isEncrypted(this.#view.get('network', networkId))

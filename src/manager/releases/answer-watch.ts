@@ -23,7 +23,7 @@ export interface AnswerWatchOptions extends Pick<LoopOptions, 'view' | 'subscrib
 const BASELINE_MS = 300_000
 /** The longest that a release waits for a proxy to catch up with its access log. */
 const CATCH_UP_MS = 15_000
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 const MAX_LINE_CHARACTERS = 1024 * 1024
 
 export class AnswerWatch {
@@ -78,7 +78,7 @@ export class AnswerWatch {
         }
         const isCurrent = behind.size === 0 || clock.nowMs() - startMs >= CATCH_UP_MS
         this.#change(key, (tally) => ({ ...tally, isCurrent }))
-        await sleep(clock, LOOK_MS, scope.signal)
+        await sleep(clock, POLL_MS, scope.signal)
       }
       if (scope.failure) throw scope.failure
     } finally {
@@ -112,7 +112,7 @@ export class AnswerWatch {
         // The node is too old, or its proxy writes no log.
         if (error.code === 'STREAM_UNKNOWN' || error.code === 'NO_ACCESS_LOG') break
       }
-      await sleep(clock, LOOK_MS, signal)
+      await sleep(clock, POLL_MS, signal)
     }
     onCurrent()
   }

@@ -41,7 +41,8 @@ export function applyRelease(
     rollsBack: target !== undefined,
   }
   const change = overtakingChange(observation, release.steps)
-  if (change && !outlastsChange(observation)) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
+  if (change && !survivesOutsideChange(observation))
+    return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)
@@ -79,7 +80,7 @@ export function applyRelease(
  * Whether the release continues despite an outside change. That is so if the release would roll back on failure, and the change concerns
  * only services that the release does not change.
  */
-function outlastsChange(observation: Observation): boolean {
+function survivesOutsideChange(observation: Observation): boolean {
   const { release, services, rollsBack } = observation
   const others = release.steps.filter(({ action, service }) => action !== 'keep' || !services.has(service))
   return rollsBack && release.state === 'running' && overtakingChange(observation, others) === undefined

@@ -14,7 +14,7 @@ import { runningMigration } from './running-migration.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
 
 /** Limits the writes in one pass, because checking a spec takes time and blocks the leader's other loops. */
-const MAX_WRITES_PER_LOOK = 50
+const MAX_WRITES_PER_PASS = 50
 
 export interface NextSteps {
   readonly steps: readonly ReleaseStep[]
@@ -54,7 +54,7 @@ export function nextSteps(
     const hooks = preStartOf(view, release, step, current)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
-    if (transactions.length >= MAX_WRITES_PER_LOOK) return step
+    if (transactions.length >= MAX_WRITES_PER_PASS) return step
     try {
       // Build the service's transaction even if a `pre_start` job runs first. It throws for an invalid spec, so that no job runs for such a
       // spec.

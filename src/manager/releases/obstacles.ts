@@ -46,7 +46,7 @@ export function obstaclesOf(
 }
 
 /** The services in `leaving` whose reservations keep a waiting task of `others` from getting a node. */
-export function holdersOfRoom(
+export function holdersOfResources(
   view: StoreView,
   leaving: readonly Service[],
   others: readonly Service[],

@@ -11,7 +11,7 @@ import { withoutClaimsOf } from '../store/assumed-view.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Observation } from './evaluate-steps.ts'
 import { revisionsIn } from './history.ts'
-import { holdersOfRoom, type Obstacle, obstaclesOf } from './obstacles.ts'
+import { holdersOfResources, type Obstacle, obstaclesOf } from './obstacles.ts'
 import { preStartOf } from './pre-start.ts'
 import { runningMigration } from './running-migration.ts'
 import { holdersIn } from './step-order.ts'
@@ -78,7 +78,7 @@ export function removalOrder(
   }
   const due = new Set([
     ...obstacles.filter(isNeededNow).map(({ holder }) => holder),
-    ...holdersOfRoom(view, leaving, servicesOf(open)).map(({ spec }) => spec.Name),
+    ...holdersOfResources(view, leaving, servicesOf(open)).map(({ spec }) => spec.Name),
   ])
   const inTheWayOf = ({ service }: ReleaseStep): readonly ReleaseStep[] =>
     (byNeed.get(service) ?? []).map(({ holder }) => byName.get(holder)!)

@@ -71,7 +71,7 @@ export function migrationStage(
     }
   }
   // A task that cannot start, or keeps failing, fails the step as in any service.
-  const isOpen = stage.kind !== 'failed' || nodes.some(isDown) || runsOf(view, service).some(hasBegunItsWork)
+  const isOpen = stage.kind !== 'failed' || nodes.some(isDown) || runsOf(view, service).some(runsWithoutFailures)
   return nodes.length > 0 && isOpen ? { kind: 'coming', why: '' } : stage
 }
 
@@ -79,6 +79,6 @@ function runsOf(view: StoreView, { id }: Service): readonly Task[] {
   return view.tasksOfService(id).filter((task) => isRunningMigration(view, task))
 }
 
-function hasBegunItsWork({ status, failures }: Task): boolean {
+function runsWithoutFailures({ status, failures }: Task): boolean {
   return status.state === 'running' && !failures
 }

@@ -14,7 +14,7 @@ import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** A longer gap between two evaluations means a stall of the leader or a clock jump, and counts only as this much time. */
 const MAX_GAP_MS = 5_000
 /** An evaluation reads all tasks of the service, so the pause between two evaluations grows with their number. */
@@ -76,7 +76,7 @@ export class StepWatches {
       watched.stage = stage
       watched.lookedAtMs = nowMs
       watched.restsUntilMs = nowMs + Math.floor(tasks.length * REST_MS_PER_TASK)
-      watched.nextLookMs = nowMs + Math.min(LOOK_MS, (stage.kind === 'verifying' && stage.leftMs) || LOOK_MS)
+      watched.nextLookMs = nowMs + Math.min(POLL_MS, (stage.kind === 'verifying' && stage.leftMs) || POLL_MS)
       return watched
     }
   }

@@ -49,7 +49,7 @@ export function removalOf({ id, meta }: Release): Change {
 
 /** The releases to remove from the history. The last good release always stays, however many have failed since. */
 export function surplusReleases(history: readonly Release[]): readonly Release[] {
-  const kept = history.filter((release, at) => !isAbsorbed(release, history[at + 1])).slice(-KEPT_RELEASES)
+  const kept = history.filter((release, at) => !isMergedIntoNext(release, history[at + 1])).slice(-KEPT_RELEASES)
   const good = lastGood(history)
   return history.filter((release) => release !== good && !kept.includes(release))
 }
@@ -58,7 +58,7 @@ export function surplusReleases(history: readonly Release[]): readonly Release[]
  * Whether the release is dropped from the history because the next one continues it. Without this, an autoscaler or a slow
  * `docker stack deploy` would fill the history.
  */
-function isAbsorbed({ cause, state, user }: Release, next: Release | undefined): boolean {
+function isMergedIntoNext({ cause, state, user }: Release, next: Release | undefined): boolean {
   if (cause === 'scale') return next?.cause === 'scale' && (next.state === 'live' || state !== 'live')
   return (
     (cause === 'change' || cause === 'found') && state === 'overtaken' && next?.cause === 'change' && next.user === user

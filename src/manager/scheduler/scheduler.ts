@@ -26,7 +26,7 @@ import {
   filtersFor,
   filtersOfSlot,
   firstRefusing,
-  firstSaid,
+  firstReportedCause,
   passes,
   refusalOf,
   type SharedFilter,
@@ -257,15 +257,15 @@ class Pass {
     const singles = new Set(group.filter(isSingle))
     for (const task of singles) {
       if (this.proposed.size >= MAX_SINGLES_PER_PASS) {
-        this.#lookAgainIn(0)
+        this.#requeueIn(0)
         return
       }
       const own = filtersOfSlot(this.#view, task)
       const filters = own.map((filter) => (filter.what === diskPressure.what ? diskPressure : filter))
-      this.#placeAlike([task], shared, filters)
+      this.#placeTogether([task], shared, filters)
     }
     const alike = group.filter((task) => !singles.has(task))
-    if (alike.length > 0) this.#placeAlike(alike, shared, shared)
+    if (alike.length > 0) this.#placeTogether(alike, shared, shared)
   }
 
   #hasOwnRoom(task: Task): boolean {
@@ -278,7 +278,7 @@ class Pass {
    * @param shared the filters for the cached ranking of nodes
    * @param filters the filters that decide; they may differ from `shared` only on nodes that the service has used
    */
-  #placeAlike(group: readonly Task[], shared: readonly SharedFilter[], filters: readonly Filter[]): void {
+  #placeTogether(group: readonly Task[], shared: readonly SharedFilter[], filters: readonly Filter[]): void {
     const first = group[0]!
     const { nodes, tally } = this.#shortlist(first, shared, group.length)
     const unfit = this.#spread(group, filters, nodes, tally)
@@ -288,7 +288,7 @@ class Pass {
     for (const info of now.nodes) now.tally.add(firstRefusing(filters, info))
     this.#leaveAll(
       rest,
-      now.tally.explain(filters, (filter) => firstSaid(filters, filter, this.#map.nodes())),
+      now.tally.explain(filters, (filter) => firstReportedCause(filters, filter, this.#map.nodes())),
     )
   }
 
@@ -315,7 +315,7 @@ class Pass {
     const names = this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name)
     // Wait for the other proposal, so that services that share a volume get the same node even if they are deployed together.
     if (names.some(this.#isProposed)) {
-      this.#lookAgainIn(SHARED_NAME_MS)
+      this.#requeueIn(SHARED_NAME_MS)
       return
     }
     const filter = this.#volumes.volumeFilter(this.#view, task, others)
@@ -343,10 +343,10 @@ class Pass {
     this.#leave(task, this.#volumes.waitText(this.#view, volume, obstacle, this.#nowMs), true, {
       For: volume.move ? 'volume-move' : 'volume',
     })
-    this.#lookAgainIn(WAIT_TEXT_MS)
+    this.#requeueIn(WAIT_TEXT_MS)
   }
 
-  #lookAgainIn(delayMs: number): void {
+  #requeueIn(delayMs: number): void {
     this.againAtMs = Math.min(this.againAtMs ?? Infinity, this.#nowMs + delayMs)
   }
 

@@ -20,7 +20,7 @@ import type { VolumePlacement } from './volume-placement.ts'
  * and services; it runs only if the scheduler has found no node for the task.
  */
 export function needsEndOfPredecessor(view: StoreView, successor: Task, volumes: VolumePlacement): boolean {
-  return needsItsAddresses(view, successor) || exchangesRoom(view, successor, volumes)
+  return needsItsAddresses(view, successor) || fitsIfPredecessorsStop(view, successor, volumes)
 }
 
 function needsItsAddresses(view: StoreView, successor: Task): boolean {
@@ -33,7 +33,7 @@ function needsItsAddresses(view: StoreView, successor: Task): boolean {
   return networksOfTask(view, service, successor).every(({ networkId }) => held.includes(networkId))
 }
 
-function exchangesRoom(view: StoreView, successor: Task, volumes: VolumePlacement): boolean {
+function fitsIfPredecessorsStop(view: StoreView, successor: Task, volumes: VolumePlacement): boolean {
   const isStuck = (task: Task): boolean =>
     task.desiredState === 'ready' &&
     task.status.state === 'pending' &&

@@ -33,7 +33,7 @@ export async function proposeCurrent(
       const transaction = build(context.view)
       return transaction === undefined ? context.view.index : await context.proposer.propose(transaction)
     } catch (error) {
-      const stale = STALE.has(errorCode(error) ?? '') && !isHandlers(error)
+      const stale = STALE.has(errorCode(error) ?? '') && !isApiRefusal(error)
       if (!stale) throw error
       if (attempt >= MAX_ATTEMPTS) throw outOfSequence()
     }
@@ -41,7 +41,7 @@ export async function proposeCurrent(
 }
 
 /** Whether `build` threw the error, and not the store: only the API's own refusals begin with Docker's prefix `rpc error:`. */
-function isHandlers(error: unknown): boolean {
+function isApiRefusal(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('rpc error:')
 }
 

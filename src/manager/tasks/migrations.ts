@@ -24,7 +24,7 @@ export function isMigration(
   run: Pick<Task, 'spec' | 'specVersion'> = { spec: service.spec.TaskTemplate ?? {}, specVersion: service.specVersion },
 ): boolean {
   const { spec, schedule } = service
-  if (schedule || !endsForGood(spec, run.spec)) return false
+  if (schedule || !runsToCompletion(spec, run.spec)) return false
   const services = view.list('service')
   if (awaitedBy(services, () => services).has(spec.Name ?? '')) return true
   // Check releases too: dependent services get their new specs only after the migration, and lose them in a rollback.
@@ -40,7 +40,7 @@ export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSp
   const awaited = awaitedBy(release.revisionIds, () =>
     release.revisionIds.flatMap((id) => view.get('revision', id) ?? []),
   )
-  return awaited.has(spec.Name ?? '') && endsForGood(spec, spec.TaskTemplate ?? {})
+  return awaited.has(spec.Name ?? '') && runsToCompletion(spec, spec.TaskTemplate ?? {})
 }
 
 /**
@@ -91,7 +91,7 @@ export function keepingIdle(current: Service, next: Service): Service {
   return current.jobStatus?.isIdle && !next.jobStatus && isSame ? { ...next, jobStatus: current.jobStatus } : next
 }
 
-function endsForGood(spec: ServiceSpec, task: TaskSpec): boolean {
+function runsToCompletion(spec: ServiceSpec, task: TaskSpec): boolean {
   return isJob(spec) || restartSettings(task).condition !== 'any'
 }
 

@@ -28,7 +28,7 @@ export function choiceText(view: StoreView, volumes: readonly Volume[]): string 
   const choices = choicesAmong(view, volumes).map(({ command, volume, isFromCopy, caveat }) => {
     const isInUse =
       !isLost(view, volume) && tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length > 0
-    return `\`${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume, !isFromCopy)}${strangersText(view, volume, volumes)}${caveat}`
+    return `\`${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume, !isFromCopy)}${nonWritersWarning(view, volume, volumes)}${caveat}`
   })
   const sides = volumes.slice(0, MAX_CHOICES)
   const removal = (volume: Volume): string => `\`swarmctl volume rm --force ${volumeReference(view, volume)}\``
@@ -50,7 +50,7 @@ function isOfRemovedNode(view: StoreView, { nodeId, awaits }: Volume): boolean {
 }
 
 /** A warning about the replicas that use another of the volumes now, and would get the `chosen` one although they never wrote to it. */
-function strangersText(view: StoreView, chosen: Volume, sides: readonly Volume[]): string {
+function nonWritersWarning(view: StoreView, chosen: Volume, sides: readonly Volume[]): string {
   const writers = lineageOf(chosen)?.writers ?? []
   const strangers = sides
     .flatMap((side) =>

@@ -22,7 +22,7 @@ import { lineageOf } from './volume-users.ts'
 export function lineStep(view: StoreView, volume: Volume, context: ReconcileContext): Transaction {
   const valid =
     relativesOf(view, volume).find(({ other, standing }) => standing === 'replaced' && !other.move)?.other ??
-    heirOf(view, volume)
+    matchByWriters(view, volume)
   if (valid) return giveWay(view, volume, valid, context)
   const rivals = rivalsOf(view, volume).map((rival) => volumeReference(view, rival))
   if (rivals.join() === (volume.rivals ?? []).join()) return []
@@ -33,14 +33,14 @@ export function lineStep(view: StoreView, volume: Volume, context: ReconcileCont
  * Finds the data of a record that has no stamp (the backup predates the volume's first report) and whose node is gone. The data is
  * recognized by its lineage, which lists a slot that claims this record as a writer. undefined unless exactly one volume matches.
  */
-function heirOf(view: StoreView, { stamp, nodeId, awaits, slots, spec, copies }: Volume): Volume | undefined {
+function matchByWriters(view: StoreView, { stamp, nodeId, awaits, slots, spec, copies }: Volume): Volume | undefined {
   if (stamp !== '' || awaits || copies.length > 0 || view.get('node', nodeId)) return undefined
   const isClaimed = ({ service, slot }: Lineage['writers'][number]): boolean =>
     slots.some((claim) => claim.service === service && claim.slot === slot)
-  const heirs = view
+  const matches = view
     .volumesNamed(spec.Name)
     .filter((other) => other.isUnexplained && !other.move && lineageOf(other)?.writers.some(isClaimed))
-  return heirs.length === 1 ? heirs[0] : undefined
+  return matches.length === 1 ? matches[0] : undefined
 }
 
 function giveWay(view: StoreView, volume: Volume, valid: Volume, { nowMs, random }: ReconcileContext): Transaction {

@@ -81,7 +81,7 @@ interface Side {
 function standingOf(view: StoreView, one: Side, other: Side): Standing | undefined {
   const isReplacing = replaces(one.lineage, other.lineage) || replaces(other.lineage, one.lineage)
   if (one.lineage.line !== other.lineage.line && !isReplacing)
-    return mayHaveGoneOn(view, one, other) || mayHaveGoneOn(view, other, one) ? 'diverged' : undefined
+    return mayHaveContinuedOn(view, one, other) || mayHaveContinuedOn(view, other, one) ? 'diverged' : undefined
   const [wins, loses] = [prevails(view, one, other), prevails(view, other, one)]
   if (wins === undefined || loses === undefined) return 'open'
   if (wins && loses) return one.volume.id < other.volume.id ? 'valid' : 'replaced'
@@ -125,7 +125,7 @@ function isUnusedSpare(spare: Side, parent: Side): boolean {
  * Whether a slot of the `claimed` volume may have used the other, unclaimed volume between the backup and the restore. This happens if the
  * backup did not know the slot, a user gave up the claimed volume, or an older swarmd, which keeps no lineage, recovered it.
  */
-function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side): boolean {
+function mayHaveContinuedOn(view: StoreView, claimed: Side, { volume, lineage }: Side): boolean {
   const history = historyOf(view)
   if (history === '' || volume.slots.length > 0 || claimed.volume.slots.length === 0) return false
   const { writers, past, writtenAt } = lineage

@@ -110,8 +110,8 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   // target is refused only if a task writes to that name there, having been assigned just as the move began.
   if (tasksMounting(view, toNodeId, namesOf(group), 'writing').length > 0) return targetObstacle(view, group, toNodeId)
   // If the target has the only usable copy, wait for it even while it is down.
-  const isLastHope = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
-  return isDown(target) && !isLastHope ? nodeObstacle(target) : ''
+  const hasOnlyUsableCopy = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
+  return isDown(target) && !hasOnlyUsableCopy ? nodeObstacle(target) : ''
 }
 
 function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {

@@ -30,14 +30,14 @@ export function slotsWithData(view: StoreView, service: Service): readonly numbe
     .flatMap(claimsOf)
     .sort(bySeniority)
     .map(({ slot }) => slot)
-  const inherits = slots.length > 0 && !slots.includes(1) && isSucceeded(view, service, own)
+  const inherits = slots.length > 0 && !slots.includes(1) && hasOutdatedClaims(view, service, own)
   return [...new Set([...(inherits ? [1] : []), ...slots])]
 }
 
 /**
  * Whether the claims under the service's name are outdated: the service was renamed and renamed back, and has used other data in between.
  */
-function isSucceeded(view: StoreView, service: Service, own: readonly Volume[]): boolean {
+function hasOutdatedClaims(view: StoreView, service: Service, own: readonly Volume[]): boolean {
   if (own.some(({ slots }) => slots.some(({ serviceId }) => serviceId === service.id))) return false
   const first = slotOf(service, 1)
   return dataMounts(first).some((mount) => {

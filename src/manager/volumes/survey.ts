@@ -132,7 +132,7 @@ class SurveyPass {
     }
     for (const found of volumes) {
       if (
-        isShell(found) ||
+        isEmptyLeftover(found) ||
         found.storage !== 'plain' ||
         view.volumeAt(nodeId, found.name) ||
         this.#touched.has(found.name)
@@ -235,7 +235,7 @@ function repaired(
       return presence === 'missing' && volume.isReplaced === isReplaced && isSameState(replacement, volume.replacement)
         ? undefined
         : updated(volume, { presence: 'missing', isReplaced, replacement })
-    if (!found || (isShell(found) && !isExpected && volume.slots.length === 0))
+    if (!found || (isEmptyLeftover(found) && !isExpected && volume.slots.length === 0))
       return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 ? undefined : removed(volume)
   }
   const isResized =
@@ -280,7 +280,7 @@ function isSameState(one: Lineage | undefined, other: Lineage | undefined): bool
  * Whether the volume is only an empty leftover, such as a move leaves behind while ended containers still refer to the volume. An empty
  * volume that has moved to this node and was given to a writer is not a leftover.
  */
-function isShell({ isEmpty, lineage }: FoundVolume): boolean {
+function isEmptyLeftover({ isEmpty, lineage }: FoundVolume): boolean {
   return isEmpty && !(lineage && lineage.past.length > 0 && lineage.grants > 0)
 }
 
@@ -288,7 +288,7 @@ function isShell({ isEmpty, lineage }: FoundVolume): boolean {
 function isSameData(volume: Volume, found: FoundVolume): boolean {
   const [known, { lineage }] = [lineageOf(volume), found]
   if (known && lineage && isSetBack(lineage, known)) return false
-  if (known && lineage && known.branch !== lineage.branch && !isShell(found)) {
+  if (known && lineage && known.branch !== lineage.branch && !isEmptyLeftover(found)) {
     if (replaces(lineage, known)) return true
     if (replaces(known, lineage)) return false
   }

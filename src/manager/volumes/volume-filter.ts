@@ -37,7 +37,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)
-    waitText ??= openQuestion(view, task, mount, data)
+    waitText ??= reasonToWait(view, task, mount, data)
     if (data.kind === 'none') {
       preferredNodeId ??= data.preferredNodeId
       for (const nodeId of takenFrom(view, task, mount)) closed.add(nodeId)
@@ -95,7 +95,7 @@ function closedFor(view: StoreView, name: string): readonly string[] {
  * Why a writer without a claim must wait: a node that has not reported since the restore may have its data, or several nodes have data of
  * that name. undefined if the task need not wait.
  */
-function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, data: SlotData): string | undefined {
+function reasonToWait(view: StoreView, task: Task, { name, writes }: DataMount, data: SlotData): string | undefined {
   if (!writes || data.kind === 'any' || data.kind === 'own') return undefined
   const isKnown = data.kind === 'found' && (data.volumes[0].slots.length > 0 || !hasLastingSlot(view, task))
   const [silent] = isKnown ? [] : unheardNodes(view)

@@ -34,14 +34,14 @@ export interface Verdict {
   readonly bypassed: readonly string[]
 }
 
-export class LossBrake {
+export class EvictionLimiter {
   /**
    * The nodes that are overdue but not marked down yet, by id, in the order in which they were spared. `isFresh` is true until the node has
    * been reported as `bypassed`.
    */
   readonly #spared = new Map<string, { readonly sinceMs: number; isFresh: boolean }>()
   /** When each node was last spared or marked down. A node that has returned still counts, because overloaded nodes flap. */
-  readonly #troubledMs = new Map<string, number>()
+  readonly #lastOverdueMs = new Map<string, number>()
   /**
    * The size of the cluster before nodes were spared. The rate at which nodes go down is based on it, so that it does not fall with each
    * loss.
@@ -50,7 +50,7 @@ export class LossBrake {
   #holdsUntilMs = Number.NEGATIVE_INFINITY
   #nextLossMs = Number.NEGATIVE_INFINITY
   /** the last time that a majority of the nodes was spared */
-  #outnumberedMs = Number.NEGATIVE_INFINITY
+  #majoritySparedMs = Number.NEGATIVE_INFINITY
 
   get sparesAny(): boolean {
     return this.#spared.size > 0
@@ -70,9 +70,9 @@ export class LossBrake {
     if (this.#spared.size === 0) this.#nodes = nodes
     const losses = Math.max(leastLosses, Math.floor(SHARE * this.#nodes))
     const fresh = due.filter((nodeId) => !this.#spared.has(nodeId)).sort()
-    for (const nodeId of fresh) this.#troubledMs.set(nodeId, nowMs)
-    for (const [nodeId, atMs] of this.#troubledMs) if (nowMs - atMs > WINDOW_MS) this.#troubledMs.delete(nodeId)
-    const troubled = new Set([...this.#troubledMs.keys(), ...this.#spared.keys(), ...late])
+    for (const nodeId of fresh) this.#lastOverdueMs.set(nodeId, nowMs)
+    for (const [nodeId, atMs] of this.#lastOverdueMs) if (nowMs - atMs > WINDOW_MS) this.#lastOverdueMs.delete(nodeId)
+    const troubled = new Set([...this.#lastOverdueMs.keys(), ...this.#spared.keys(), ...late])
     // Keep sparing nodes for a while after most have returned, because the last ones may still be stuck in a failing connection attempt.
     if (troubled.size > losses) this.#holdsUntilMs = nowMs + returnMs
     if (nowMs >= this.#holdsUntilMs) {
@@ -83,9 +83,9 @@ export class LossBrake {
     this.#giveUpOverdue(new Set(due), WINDOW_MS / losses, nowMs)
     // While a majority is spared, route no traffic around any node: the spared nodes probably still run, and the rest could not take all
     // connections. After the majority has returned, wait a little longer, because the remaining nodes may follow.
-    if (2 * this.#spared.size > nodes) this.#outnumberedMs = nowMs
+    if (2 * this.#spared.size > nodes) this.#majoritySparedMs = nowMs
     const staleMs = nowMs - returnMs
-    return { spared: fresh, bypassed: this.#outnumberedMs <= staleMs ? this.#markStale(staleMs) : [] }
+    return { spared: fresh, bypassed: this.#majoritySparedMs <= staleMs ? this.#markStale(staleMs) : [] }
   }
 
   #giveUpOverdue(due: ReadonlySet<string>, pauseMs: number, nowMs: number): void {
@@ -100,7 +100,7 @@ export class LossBrake {
 
   #giveUp(nodeId: string, nowMs: number): void {
     this.#spared.delete(nodeId)
-    this.#troubledMs.set(nodeId, nowMs)
+    this.#lastOverdueMs.set(nodeId, nowMs)
   }
 
   /** The nodes that have been spared since `beforeMs` or earlier. Each node is returned by only one call. */
