@@ -109,7 +109,7 @@ export interface ManagerMetrics {
   readonly schedulingDelay: Histogram
   readonly sessionStarts: Readonly<Dispatcher['starts']>
   readonly standbys: number
-  /** by service id; a service without failures has no entry */
+  /** The failure counts by service id. A service without failures has no entry. */
   readonly failures: ReadonlyMap<string, Failures>
   /** the leader's control loops; empty on other managers */
   readonly loops: readonly {
@@ -424,7 +424,6 @@ export class Manager {
     else redirect(connection, this.leader(), this.store)
   }
 
-  /** Accepts a worker's `/standby` connection. */
   acceptStandby(connection: Connection): void {
     this.#standbys.accept(connection, this.isLeader)
   }

@@ -77,7 +77,6 @@ export function newNode(options: {
   }
 }
 
-/** The first node of a new cluster, with its certificate. */
 export function createFirstNode(options: {
   readonly cluster: Cluster
   readonly requestPem: string

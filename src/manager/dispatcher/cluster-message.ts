@@ -10,7 +10,6 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { changesTrust, trustDigests } from '../trust/trusted-roots.ts'
 
-/** Ids and addresses of all managers, sorted by id. */
 export function managerAddresses(view: StoreView): readonly ManagerAddress[] {
   return view.managers().flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
 }

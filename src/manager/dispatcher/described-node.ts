@@ -5,7 +5,7 @@ import { runsNothing } from '../../api/engine-outage.ts'
 import type { Node } from '../../api/objects.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 
-/** @param now RFC 3339 */
+/** @param now the current time (RFC 3339) */
 export function describedNode(node: Node, description: NodeDescription, now: string): Node {
   const { status, downSince } = node
   if (runsNothing(description)) {

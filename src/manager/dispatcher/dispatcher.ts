@@ -183,7 +183,6 @@ export class Dispatcher {
     return this.#returning.areArriving
   }
 
-  /** Whether the node has a session with this manager. */
   hasSession(nodeId: string): boolean {
     return this.#sessions.has(nodeId)
   }
@@ -589,7 +588,7 @@ export class Dispatcher {
     this.#returning.serveSoon(session)
   }
 
-  /** @returns whether the list of managers has changed */
+  /** Handles a changed or removed node, and returns whether the list of managers has changed. */
   #nodeChanged(event: StoreEvent): boolean {
     const before = event.old?.kind === 'node' ? event.old : undefined
     const after = event.new?.kind === 'node' ? event.new : undefined

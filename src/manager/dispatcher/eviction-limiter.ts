@@ -15,7 +15,7 @@ const SPARED_MS = 120_000
 const CATCH_UP_MS = 1_000
 
 export interface Silence {
-  /** nodes whose deadline has passed, spared or not */
+  /** The nodes whose deadline has passed, including those that are already spared. */
   readonly due: readonly string[]
   /** nodes whose deadline will probably pass soon */
   readonly late: readonly string[]

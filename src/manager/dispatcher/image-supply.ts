@@ -12,7 +12,7 @@ export type ImageCopier = (from: ImageOrigin, to: Node, signal: AbortSignal) => 
 
 export interface ImageSupplyOptions {
   readonly view: StoreView
-  /** undefined if this manager cannot copy images */
+  /** Copies an image between two nodes; undefined if this manager cannot do that. */
   readonly copyImage?: ImageCopier | undefined
   readonly log: Log
 }

@@ -232,7 +232,7 @@ export class Session {
     this.send({ kind: 'open-stream', streamId, request, ...(manager ? { manager } : {}) })
   }
 
-  /** Ends the session; idempotent. */
+  /** Ends the session. Calling it again does no harm. */
   close(code: number, reason: string): void {
     this.ended()
     this.#connection.close(code, reason)

@@ -42,7 +42,7 @@ export interface RouteEntry<Server = Peer> {
 }
 
 export interface HostRoutes {
-  /** highest priority first */
+  /** The host's routes, the one with the highest priority first. */
   readonly entries: readonly RouteEntry[]
   /** Who provides the host's certificate. `acme`: an ACME server if one is named, otherwise the cluster. */
   readonly certificate: 'none' | 'cluster' | 'acme' | GivenCertificate

@@ -1,7 +1,7 @@
 // The advice that a manager with damaged Raft state gives. It lists only commands that work in its situation, the safest first.
 
 export interface ManagerDamage {
-  /** what is wrong, without a full stop */
+  /** Describes the damage, in a sentence without a full stop. */
   readonly reason: string
   /** the swarm directory under the data root */
   readonly directory: string

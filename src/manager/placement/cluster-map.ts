@@ -24,7 +24,6 @@ export class ClusterMap {
   readonly #failedOn = new SetMap()
   #rankings = new RecentMap<string, NodeRanking>(MAX_RANKINGS)
 
-  /** Builds the map without a pause. */
   static of(view: StoreView): ClusterMap {
     const map = new ClusterMap()
     for (const _ of map.build(view)) void _
@@ -155,7 +154,6 @@ export class ClusterMap {
   }
 }
 
-/** Reads one node and its tasks from the store. */
 export function nodeInfoOf(node: Node, view: StoreView): NodeInfo {
   const info = new NodeInfo(node)
   for (const task of view.tasksOfNode(node.id)) {

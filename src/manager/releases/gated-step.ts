@@ -126,7 +126,7 @@ function answeredRoutes(
     .filter(({ route }) => answered.has(routeUrl(route)))
 }
 
-/** The proxy answers a redirect or a maintenance page by itself. */
+/** Whether the route's requests reach a task. The proxy answers a redirect or a maintenance page by itself. */
 function needsTask({ steps, scheme, host }: Route): boolean {
   return !steps.some((step) =>
     step.kind === 'redirect'

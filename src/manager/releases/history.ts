@@ -62,7 +62,6 @@ function difference(service: Service, spec: ServiceSpec): Difference {
   return specsEqual(service.spec.Mode, spec.Mode) ? 'none' : 'scale'
 }
 
-/** The newest release that was live. */
 export function lastGood(history: readonly Release[]): Release | undefined {
   return history.findLast(({ state }) => state === 'live')
 }

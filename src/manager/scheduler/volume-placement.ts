@@ -11,7 +11,6 @@ export interface VolumePlacement {
   readonly trackedMounts: (view: StoreView, slot: SlotSpec) => readonly DataMount[]
   /** The filter that keeps the task on nodes that have its data; undefined if the task has no local data. */
   readonly volumeFilter: (view: StoreView, task: Task, others: readonly Filter[]) => VolumeFilter | undefined
-  /** All filters of the task, including the volume filter. */
   readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
   /** What has to be stored together with the task's assignment to the node. */
   readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding

@@ -51,7 +51,7 @@ export interface Writer {
   readonly rights: Rights
 }
 
-/** @param spec a spec that `acceptedSpec` has returned */
+/** @param spec a spec that `acceptedSpec` has checked and returned */
 export function newService({ wallMs, rights }: Writer, id: string, spec: ServiceSpec, registryAuth: string): Service {
   const now = formatTime(wallMs)
   return {
@@ -111,7 +111,7 @@ export function requireSameMode(current: Service, spec: ServiceSpec): void {
 }
 
 export interface ServiceUpdate {
-  /** id, name or the beginning of the id */
+  /** The service's id, its name, or the beginning of its id. */
   readonly service: string
   readonly version: number
   readonly spec: ServiceSpec
@@ -158,7 +158,7 @@ export function nextJob({ wallMs }: Writer, current: Service): Service['jobStatu
   return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }
 
-/** @param spec a spec that `acceptedSpec` has returned */
+/** @param spec a spec that `acceptedSpec` has checked and returned */
 export function updatedService(
   writer: Writer,
   current: Service,

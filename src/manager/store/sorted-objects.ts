@@ -184,7 +184,6 @@ export class GroupedObjects<T extends Identified> {
     return this.#groups.get(key)?.find(wanted)
   }
 
-  /** Like `find`, but returns all matching objects. */
   filter(key: string, wanted: (item: T) => boolean): readonly T[] {
     return this.#groups.get(key)?.filter(wanted) ?? []
   }

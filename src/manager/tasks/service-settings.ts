@@ -96,7 +96,6 @@ export function isRollingBack(service: Service): boolean {
   return service.updateStatus?.State === 'rollback_started'
 }
 
-/** The settings of the current update or rollback. */
 export function currentUpdateSettings(service: Service): UpdateSettings {
   return updateSettings(isRollingBack(service) ? service.spec.RollbackConfig : service.spec.UpdateConfig)
 }

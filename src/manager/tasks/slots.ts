@@ -8,7 +8,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 
 export interface Slot {
-  /** unique within the service */
+  /** The slot's number or, in a global service, its node's id. */
   readonly key: string
   readonly slot: number
   /** the slot's node in a global service; otherwise empty */
@@ -53,7 +53,6 @@ export function isInvalidNode(node: Node | undefined): boolean {
   return !node || isDown(node) || node.spec.Availability === 'drain'
 }
 
-/** Whether the node is connected, and neither paused nor drained. */
 export function isReadyAndActive({ status, spec }: Node): boolean {
   return status.state === 'ready' && (spec.Availability ?? 'active') === 'active'
 }

@@ -5,7 +5,7 @@ import type { Task } from '../../api/objects.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 
-/** A fenced task must keep running through a normal election. */
+/** A fenced task runs for at least this long without a leader, so that it survives a normal election. */
 const LEAST_ALONE_MS = 10_000
 /** The time that the engine gets to kill a container after its grace period. */
 const KILL_MS = 2_000

@@ -186,7 +186,7 @@ export class VolumeKeeper implements Controller {
     })
   }
 
-  /** Never throws. */
+  /** Runs the job, and records a failure on its volumes unless the error is temporary. Never throws. */
   async #attempt(job: VolumeJob, context: JobContext): Promise<void> {
     const { group, clock, log, signal } = context
     const [{ id }] = group
