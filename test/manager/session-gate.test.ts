@@ -1,13 +1,13 @@
 // When workers that look for the leader are let in.
 
 import t from 'tap'
-import { SessionGate, type Standing } from '../../src/manager/session-gate.ts'
+import { type LeaderState, SessionGate } from '../../src/manager/session-gate.ts'
 import { StallingClock } from '../sim/world/stalling-clock.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 function afterLeaderLoss(workers: number) {
   const clock = new VirtualClock()
-  const manager: { standing: Standing } = { standing: 'undecided' }
+  const manager: { standing: LeaderState } = { standing: 'undecided' }
   const gate = new SessionGate(clock, () => manager.standing)
   const answers: boolean[] = []
   gate.leaderChanged()

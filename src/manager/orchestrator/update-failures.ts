@@ -152,7 +152,8 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
 
 /**
  * A new task that is down, and so keeps the update from stopping further tasks that serve; undefined if the update may continue. An update
- * never holds with the failure action `continue`, with unlimited parallelism, or while the slots that are down are within the failure ratio.
+ * never holds with the failure action `continue`, with unlimited parallelism, or while the share of slots that are down is within the
+ * allowed failure ratio.
  */
 export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): Task | undefined {
   const { failureAction, parallelism, maxFailureRatio } = currentUpdateSettings(plan.service)
