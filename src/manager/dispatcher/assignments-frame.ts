@@ -31,7 +31,7 @@ export function itemOf(bytes: Uint8Array): Item {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 }
 
-export function bytesOf(item: Item): Uint8Array {
+function bytesOf(item: Item): Uint8Array {
   return Buffer.from(item, 'latin1')
 }
 

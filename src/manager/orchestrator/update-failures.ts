@@ -98,7 +98,7 @@ function endedEarly({ settledAt, status }: Task, monitorMs: number, nowMs: numbe
 }
 
 /** Whether exiting with code 0 is normal for the service: its restart policy implies it, or the previous version did the same. */
-export function exitsOnPurpose(plan: ServicePlan): boolean {
+function exitsOnPurpose(plan: ServicePlan): boolean {
   const { service } = plan
   const { condition, delayMs } = restartSettings(service.spec.TaskTemplate ?? {})
   if (condition !== 'any' || delayMs > Math.max(currentUpdateSettings(service).monitorMs, restartSettings({}).delayMs))
