@@ -92,7 +92,7 @@ export interface OverlayEndpoint {
    * containers; see `balancedOver`.
    */
   readonly leaving?: boolean
-  /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastDoubted`. */
+  /** Why this node suspects that the container is unreachable. Set by each node, never by a manager; see `leastSuspected`. */
   readonly doubt?: Doubt
   /**
    * Only true on the ingress network, for a container that is also on an encrypted network. Nodes then encrypt the
@@ -274,7 +274,7 @@ export function endpointMac(addresses: readonly string[]): string {
 }
 
 /** The serving end points with the mildest `doubt`, ideally none. A doubt may be wrong, so it never excludes all end points. */
-export function leastDoubted(endpoints: readonly OverlayEndpoint[]): readonly OverlayEndpoint[] {
+export function leastSuspected(endpoints: readonly OverlayEndpoint[]): readonly OverlayEndpoint[] {
   const serving = endpoints.filter((endpoint) => endpoint.serving)
   const least = [undefined, ...DOUBTS].find((doubt) => serving.some((endpoint) => endpoint.doubt === doubt))
   return serving.filter(({ doubt }) => doubt === least)
@@ -285,7 +285,7 @@ export function leastDoubted(endpoints: readonly OverlayEndpoint[]): readonly Ov
  * `affinity` they are never left out, because their clients would move to another task at each restart of swarmd.
  */
 export function balancedOver(endpoints: readonly OverlayEndpoint[], affinity: boolean): readonly OverlayEndpoint[] {
-  const serving = leastDoubted(endpoints)
+  const serving = leastSuspected(endpoints)
   const staying = serving.filter((endpoint) => !endpoint.leaving)
   return affinity || staying.length === 0 ? serving : staying
 }

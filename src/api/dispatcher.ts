@@ -26,7 +26,7 @@ export const DISPATCHER_PROTOCOL_VERSION = 1
 export const STANDBY_CALL = { kind: 'leads' } as const
 
 /** The longest interval between a worker's heartbeats as long as the manager has not set an interval. */
-export const OWN_PACE_MS = 1_000
+export const DEFAULT_HEARTBEAT_INTERVAL_MS = 1_000
 
 const RETURN_GRACE_MS = 10_000
 
@@ -39,8 +39,8 @@ export function returnMs(periodMs: number): number {
  * How much longer the heartbeat interval `pauseMs` is than the default. Neither side counts this extra time as silence, so a longer
  * interval does not shorten the network outage that a node can survive.
  */
-export function agreedSilenceMs(pauseMs: number): number {
-  return Math.max(0, pauseMs - OWN_PACE_MS)
+export function extraHeartbeatIntervalMs(pauseMs: number): number {
+  return Math.max(0, pauseMs - DEFAULT_HEARTBEAT_INTERVAL_MS)
 }
 
 export interface HeartbeatPace {

@@ -33,7 +33,7 @@ const MAX_LISTED = 10
  * from before the command began are ignored.
  * @param first the holds when the command began
  */
-export function lastingHolds(holds: readonly HoldJson[], first: readonly HoldJson[]): readonly HoldJson[] {
+export function blockingHolds(holds: readonly HoldJson[], first: readonly HoldJson[]): readonly HoldJson[] {
   const earlier = new Map(first.map(({ ID, FailedAt }) => [ID, FailedAt]))
   return holds.filter(({ ID, Passes, FailedAt }) => !Passes || (FailedAt !== undefined && FailedAt !== earlier.get(ID)))
 }

@@ -15,7 +15,7 @@ export interface WatchedContainer {
   readonly writes: boolean
 }
 
-export interface WitnessOrder {
+export interface WitnessCommand {
   /** the managers to report to, the leader first; empty if no other manager can lead while this node is stopped */
   readonly managers: readonly ManagerAddress[]
   readonly heartbeatMs: number

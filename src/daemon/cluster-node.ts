@@ -227,7 +227,7 @@ export class ClusterNode {
       localApi: async () => options.localApi(),
       onClusterChange: (message) => this.#onCluster(message),
       attachmentsInUse: () => this.attachments.inUse(),
-      onAssigned: () => this.attachments.tellAgain(),
+      onAssigned: () => this.attachments.resendStates(),
     })
     this.#builtImages = new BuiltImageSweep({
       engine: new EngineClient(engine),

@@ -114,7 +114,7 @@ export class ContainerAttachments implements AttachmentAccess {
    * Sends the state of all containers to the leader again. Call this in each new session: containers may have changed while no manager
    * answered, and the previous leader may have been too old to record that a container has stopped.
    */
-  tellAgain(): void {
+  resendStates(): void {
     this.#told.clear()
     void this.tidy()
   }

@@ -219,7 +219,7 @@ export class LocalManager {
         this.#options.onLeaderChange()
         // While this manager's store was not current, the control port accepted other managers without looking them up in the store. Their
         // connections are checked now.
-        if (this.manager.mayJudge()) this.#port.recheck()
+        if (this.manager.mayRefuseNode()) this.#port.recheck()
       }),
       this.manager.store.subscribe((events) => {
         for (const event of events) {

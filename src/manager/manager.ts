@@ -286,7 +286,7 @@ export class Manager {
    * Whether this manager may refuse the node's connection. A follower may do so only if its copy of the store is up to date. It never
    * refuses the leader, because the leader sends the updates of that copy.
    */
-  mayJudge(nodeId?: string): boolean {
+  mayRefuseNode(nodeId?: string): boolean {
     if (this.isLeader) return true
     const { leader, applied = 0, commit = 0 } = this.status() ?? {}
     return leader !== undefined && nodeOfRaftId(leader) !== nodeId && applied > 0 && applied >= commit
@@ -300,7 +300,7 @@ export class Manager {
       access === 'raft' ||
       this.store.get('node', nodeId) !== undefined ||
       this.#absent.isConfirmed(nodeId)
-    return authorizeNode(this.store, peer, access, isSure && this.mayJudge(nodeId))
+    return authorizeNode(this.store, peer, access, isSure && this.mayRefuseNode(nodeId))
   }
 
   leader(): ManagerAddress | undefined {
@@ -351,7 +351,7 @@ export class Manager {
       const ofCluster = events.filter(({ objectKind }) => objectKind === 'cluster')
       if (ofCluster.length > 0) this.#followRaftSettings()
       if (ofCluster.some(changesTrust)) this.#standbys.closeAll()
-      this.raft.stretchElections(1 + Math.floor(this.store.count('node') / NODES_PER_ELECTION_TIMEOUT))
+      this.raft.scaleElectionTimeout(1 + Math.floor(this.store.count('node') / NODES_PER_ELECTION_TIMEOUT))
       if (this.isLeader) this.#schedulingDelay.observe(events)
       this.#failures.observe(events, (serviceId) => this.store.get('service', serviceId) !== undefined)
     })

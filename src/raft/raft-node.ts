@@ -275,7 +275,7 @@ export class RaftNode<Result> {
   }
 
   /** Multiplies the configured election timeout by `times`. The heartbeat interval stays unchanged. */
-  stretchElections(times: number): void {
+  scaleElectionTimeout(times: number): void {
     this.#stretch = times
     this.#core?.setElectionTicks(times * this.#electionTicks)
   }
@@ -405,7 +405,7 @@ export class RaftNode<Result> {
     this.#driver = driver
     this.#leaderWatch = leaderWatch
     this.setReluctant(this.#isReluctant)
-    this.stretchElections(this.#stretch)
+    this.scaleElectionTimeout(this.#stretch)
     this.#applied = stored.snapshot.index
     this.#recoveredTo = core.status().commit
     transport.start({

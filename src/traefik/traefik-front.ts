@@ -1,6 +1,6 @@
 // Suggests the cluster settings that replace a Traefik service's flags for trusted upstream proxies.
 
-import { sendersIn } from '../api/routes/route-values.ts'
+import { upstreamRangesIn } from '../api/routes/route-values.ts'
 import { PROXY } from '../api/settings/proxy.ts'
 import type { ContainerSpec } from '../api/spec.ts'
 
@@ -25,7 +25,7 @@ export function traefikFrontAdvice({ Command = [], Args = [], Env = [] }: Contai
     const lists = [...text.matchAll(new RegExp(String.raw`${flag}trustedips[= ](\S+)`, 'gi'))].map(([, list]) => list)
     const isInsecure = new RegExp(`${flag}insecure(?![= ]false)`, 'i').test(text)
     if (lists.length === 0 && !isInsecure) return []
-    const ranges = isInsecure ? [] : [...new Set(sendersIn(lists.join()))]
+    const ranges = isInsecure ? [] : [...new Set(upstreamRangesIn(lists.join()))]
     return ranges.length > 0
       ? [`for ${option}.trustedIPs, run: swarmctl swarm update --label-add ${label}=${ranges.join()}`]
       : [`${option} trusts every address, or has an invalid range: list your proxies in the cluster label ${label}`]

@@ -146,9 +146,9 @@ t.test('a manager that was removed from the consensus group is told so when it a
   const stranger = { nodeId: 'n2', raftId: 'n2-1', address: '127.0.0.2:2377', featureLevel: 1 }
   const answer = manager.refreshMember(stranger).then(() => undefined, errorCode)
   t.equal(await clock.wait(answer, 1_000), 'MEMBER_REMOVED')
-  t.ok(manager.mayJudge('n2'), 'a leader knows who is a manager')
+  t.ok(manager.mayRefuseNode('n2'), 'a leader knows who is a manager')
   await stop()
-  t.notOk(manager.mayJudge('n2'), 'who takes part no more does not')
+  t.notOk(manager.mayRefuseNode('n2'), 'who takes part no more does not')
 })
 
 t.test(

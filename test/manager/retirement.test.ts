@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
-import { type HoldJson, holdsText, lastingHolds } from '../../src/api/retirement.ts'
+import { blockingHolds, type HoldJson, holdsText } from '../../src/api/retirement.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -39,7 +39,7 @@ async function start(given: ServiceSpec = spec([DATA])): Promise<SmallCluster> {
 
 const holds = (c: SmallCluster, nodeId = 'n1'): readonly HoldJson[] => volumeHolds(c.store, nodeId, c.clock.wallMs())
 const verdict = (found: readonly HoldJson[]): string =>
-  found.length === 0 ? 'go' : lastingHolds(found, found).length > 0 ? 'refuse' : 'wait'
+  found.length === 0 ? 'go' : blockingHolds(found, found).length > 0 ? 'refuse' : 'wait'
 const verdicts = (c: SmallCluster): string => ['n1', 'n2', 'n3'].map((id) => verdict(holds(c, id))).join(' ')
 const record = (c: SmallCluster): Volume => c.store.volumesNamed('data')[0]!
 const change = (c: SmallCluster, fields: Partial<VolumeRecord>): Promise<number> =>
@@ -127,10 +127,10 @@ t.test('a failed move ends the wait, unless it failed before the wait began', as
   const fail = (): Promise<number> => c.write(abandonMove(c.store, [record(c)], MOVE, 'disk full', c.clock.wallMs()))
   await fail()
   const failed = holds(c)
-  t.match(lastingHolds(failed, before), [{ State: 'the move to node n2 has failed: disk full' }])
-  t.same(lastingHolds(failed, failed), [])
+  t.match(blockingHolds(failed, before), [{ State: 'the move to node n2 has failed: disk full' }])
+  t.same(blockingHolds(failed, failed), [])
   await fail()
-  t.equal(lastingHolds(holds(c), failed).length, 1)
+  t.equal(blockingHolds(holds(c), failed).length, 1)
 })
 
 t.test('a lost node is removed only by force, and the refusal names the loss', async (t) => {

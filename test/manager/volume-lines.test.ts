@@ -11,7 +11,7 @@ import {
   firstLineage,
   granted,
   installed,
-  isSetBack,
+  isReverted,
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
@@ -279,7 +279,7 @@ t.test('after a restore, a copy shows that the disk of its volume was set back',
 t.test('a writer that runs on gets a new state once a minute', async (t) => {
   const running = write(firstLineage('data', 's1'))
   t.equal(confirmed(running, '', '2026-01-01T00:00:59Z'), running)
-  t.ok(isSetBack(running, confirmed(running, '', '2026-01-01T00:01:00Z')))
+  t.ok(isReverted(running, confirmed(running, '', '2026-01-01T00:01:00Z')))
 })
 
 t.test('data that has begun afresh since the backup is no rival of its own copy', async (t) => {

@@ -164,7 +164,7 @@ t.test('with stretched elections, a silent leader has more time, and a killed on
   ] as const) {
     const cluster = new SimulatedCluster(10)
     const [, ...others] = await cluster.grow(3)
-    for (const { node } of others) node.stretchElections(6)
+    for (const { node } of others) node.scaleElectionTimeout(6)
     const failedAtMs = cluster.clock.nowMs()
     cluster[fault]('n1')
     await cluster.clock.until(() => others.some(({ node }) => node.status().role === 'leader'), mostMs)

@@ -46,7 +46,7 @@ export function isStepJobName(name: string): boolean {
  * Returns the task of a `pre_start` step with the service name and slot of the replica whose volumes it uses. Any other task is returned
  * unchanged. The labels stay those of the step's job, because they are newer.
  */
-export function inItsSlot<T extends { readonly standsFor?: StandsFor }>(task: T): T {
+export function asItsReplica<T extends { readonly standsFor?: StandsFor }>(task: T): T {
   const { standsFor } = task
   return standsFor ? { ...task, serviceName: standsFor.serviceName, slot: standsFor.slot } : task
 }

@@ -26,7 +26,7 @@ export function proxySettings(spec: SwarmSpec | undefined): ProxySettings {
 export const DEFAULT_PROXY_SETTINGS: ProxySettings = proxySettings(undefined)
 
 /** Whether an upstream proxy is configured, so that a connection's source address may not be the client's. */
-export function hasFront({ trustedProxies, proxyProtocolFrom }: ProxySettings): boolean {
+export function hasUpstreamProxy({ trustedProxies, proxyProtocolFrom }: ProxySettings): boolean {
   return trustedProxies.length + proxyProtocolFrom.length > 0
 }
 

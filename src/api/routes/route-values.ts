@@ -115,7 +115,7 @@ export function usersOf(text: string): readonly User[] {
  * Parses the addresses and subnets of upstream proxies; returns an empty list if any item is invalid. Items may also be separated by
  * spaces, as in a list that a shell has expanded.
  */
-export function sendersIn(text: string): readonly string[] {
+export function upstreamRangesIn(text: string): readonly string[] {
   const rangeOf = (item: string): string => {
     const address = parseAddress(item)
     const cidr = address

@@ -202,7 +202,7 @@ export function checksClient({ kind }: Step | RouteStep): boolean {
 }
 
 /** Whether this step blocks some or all clients. */
-export function keepsOut(step: Step | RouteStep): boolean {
+export function blocksClients(step: Step | RouteStep): boolean {
   return step.kind === 'unavailable' || checksClient(step)
 }
 

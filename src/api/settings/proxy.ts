@@ -1,7 +1,7 @@
 // The cluster's settings for its HTTP proxy and for ACME.
 
 import { LEVELS } from '../feature-levels.ts'
-import { ACME_SERVER_NAMES, ACME_SERVERS, directoryOf, sendersIn } from '../routes/route-values.ts'
+import { ACME_SERVER_NAMES, ACME_SERVERS, directoryOf, upstreamRangesIn } from '../routes/route-values.ts'
 import { parseConstraint } from '../validation/constraint.ts'
 import { isImageReference } from '../validation/image-reference.ts'
 import { flag, formatOf, textThat } from './formats.ts'
@@ -16,7 +16,7 @@ const SENDERS = formatOf(
   'at most 1,000 addresses or ranges such as 192.0.2.0/24, separated by commas, and none that is /0',
   [],
   (text) => {
-    const ranges = sendersIn(text)
+    const ranges = upstreamRangesIn(text)
     return ranges.length > 0 ? ranges : undefined
   },
 )

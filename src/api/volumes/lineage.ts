@@ -4,7 +4,7 @@
 
 import { createHash } from 'node:crypto'
 import { parseTime } from '../../lib/time/clock.ts'
-import { inItsSlot, type StandsFor } from '../hooks/step-job.ts'
+import { asItsReplica, type StandsFor } from '../hooks/step-job.ts'
 
 /** The most ancestors that a lineage lists. Two volumes whose common ancestor is older count as diverged, which is the safe answer. */
 const MAX_PAST = 32
@@ -81,7 +81,7 @@ export function granted(
   },
   at: string,
 ): Lineage {
-  const { serviceName, slot, placement } = inItsSlot(task)
+  const { serviceName, slot, placement } = asItsReplica(task)
   const others = lineage.writers.filter((one) => one.service !== serviceName || one.slot !== slot)
   const writers = [...(slot > 0 || placement ? [{ service: serviceName, slot }] : []), ...others].slice(0, MAX_WRITERS)
   return { ...changed(lineage), grants: lineage.grants + 1, writers, writtenAt: at }
@@ -169,7 +169,7 @@ export function unpacked(name: string, branching: Branching): Lineage {
 }
 
 /** Whether the volume was reverted to an earlier state, for example by restoring an older disk or snapshot. */
-export function isSetBack(found: Lineage, known: Pick<Lineage, 'branch' | 'state'>): boolean {
+export function isReverted(found: Lineage, known: Pick<Lineage, 'branch' | 'state'>): boolean {
   return found.branch === known.branch && found.state < known.state
 }
 

@@ -1,6 +1,6 @@
 // `swarmctl node update --detach=false` waits until a drained node's tasks have left and its volumes have moved, and shows the progress.
 
-import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds } from '../../api/retirement.ts'
+import { blockingHolds, type DrainJson, type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'
@@ -39,7 +39,7 @@ export async function followDrain(context: Context, nodeId: string, name: string
     if (Availability !== 'drain')
       throw new CliError(`the drain has ended early: node ${name} is set to ${Availability}`)
     first ??= Holds
-    const lasting = lastingHolds(Holds, first)
+    const lasting = blockingHolds(Holds, first)
     if (lasting.length > 0) throw new CliError(`node ${name} is drained, but not empty:\n${holdsText(lasting)}`)
     if (noProgress.lastedMs(holdsProgress(Holds), context.clock.nowMs()) >= NO_PROGRESS_MS) {
       throw new CliError(`node ${name} is drained, but ${noProgressText(NO_PROGRESS_MS)}:\n${holdsText(Holds)}`)

@@ -96,7 +96,7 @@ export class Autolock {
     try {
       await manager.raft.ready
       while (!signal.aborted) {
-        const cluster = manager.mayJudge() ? manager.store.cluster() : undefined
+        const cluster = manager.mayRefuseNode() ? manager.store.cluster() : undefined
         const unlockKey = unlockKeyBytes(cluster?.unlockKey)
         let retryMs: number | undefined
         if (!cluster) retryMs = LOOK_AGAIN_MS

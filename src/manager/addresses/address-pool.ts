@@ -29,7 +29,7 @@ export const SERVICE_BLOCK: Region = { kind: 'block', number: 0 }
  * Addresses that are never allocated: the network address, the broadcast address, the gateway and addresses that the
  * user has reserved.
  */
-export function ordinaryReserved(subnet: AllocatedSubnet): ReadonlySet<bigint> {
+export function reservedAddresses(subnet: AllocatedSubnet): ReadonlySet<bigint> {
   const cidr = parseCidr(subnet.subnet)
   if (!cidr) return new Set()
   const named = [subnet.gateway, ...Object.values(subnet.auxiliary ?? {})].flatMap((text) => {
@@ -136,7 +136,7 @@ export class AddressPool {
     this.#blocks = network.spec.Ingress === true
     this.#pools = (network.allocated?.subnets ?? []).flatMap((subnet): readonly SubnetPool[] => {
       const cidr = parseCidr(subnet.subnet)
-      return cidr ? [{ subnet, cidr, reserved: ordinaryReserved(subnet), segments: new Map() }] : []
+      return cidr ? [{ subnet, cidr, reserved: reservedAddresses(subnet), segments: new Map() }] : []
     })
   }
 

@@ -7,7 +7,7 @@ import type { Labels } from '../../api/spec.ts'
 import { type StaticAddress, staticAddresses } from '../../api/static-addresses.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from '../store/types.ts'
-import { ordinaryReserved } from './address-pool.ts'
+import { reservedAddresses } from './address-pool.ts'
 import { networkName } from './wanted-networks.ts'
 
 type View = Pick<StoreView, 'servicesUsingNetwork' | 'tasksUsingNetwork'>
@@ -55,7 +55,7 @@ export function unsuitableAddress(network: Network, addresses: readonly string[]
       return `address ${text} is not in network ${name}${all && `, which is ${all}`}`
     }
     if (subnet.gateway === text) return `address ${text} is the gateway of network ${name}`
-    if (ordinaryReserved(subnet).has(address.value)) return `address ${text} is reserved on network ${name}`
+    if (reservedAddresses(subnet).has(address.value)) return `address ${text} is reserved on network ${name}`
   }
   return undefined
 }

@@ -18,7 +18,7 @@ import { addressCount, type Cidr, formatAddress, formatCidr, overlaps, parseCidr
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import { overlappingNetworks } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
-import { ordinaryReserved } from './address-pool.ts'
+import { reservedAddresses } from './address-pool.ts'
 
 const FIRST_VNI = 4096
 const LAST_VNI = 2 ** 24 - 1
@@ -160,7 +160,7 @@ function subnetOf(config: IpamConfig, cidr: Cidr): AllocatedSubnet {
 
 /** The first address of the range that is not reserved, as in libnetwork. */
 function firstUsable(subnet: AllocatedSubnet, range: Cidr): string {
-  const taken = ordinaryReserved(subnet)
+  const taken = reservedAddresses(subnet)
   const end = range.base + addressCount(range)
   for (let value = range.base; value < end; value++) {
     if (!taken.has(value)) return formatAddress({ family: range.family, value })

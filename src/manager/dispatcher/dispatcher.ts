@@ -3,8 +3,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import {
-  agreedSilenceMs,
   DISPATCHER_PROTOCOL_VERSION,
+  extraHeartbeatIntervalMs,
   type ManagerAddress,
   SESSION_CLOSE,
   type StreamRequest,
@@ -513,7 +513,7 @@ export class Dispatcher {
       session.send({ kind: 'heartbeat-ack', sequence, ...session.pace })
     }
     const pauseMs = isAnswered ? session.pace?.nextMs : session.pace?.quietMs
-    if (pauseMs) this.#liveness.rests(session.nodeId, nowMs + agreedSilenceMs(pauseMs))
+    if (pauseMs) this.#liveness.rests(session.nodeId, nowMs + extraHeartbeatIntervalMs(pauseMs))
     this.#departures.beats(session)
   }
 

@@ -5,8 +5,8 @@ import type { AcmeChoice } from '../../api/http/acme-settings.ts'
 import { targetPorts } from '../../api/listening.ts'
 import type { Service } from '../../api/objects.ts'
 import {
+  blocksClients,
   isGuard,
-  keepsOut,
   type Peer,
   type PeerName,
   type Route,
@@ -218,7 +218,7 @@ interface Guarded {
 function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {
   const guards = all.flatMap(({ route, steps }, rank) =>
     steps
-      .filter((step) => isGuard(step) || keepsOut(step))
+      .filter((step) => isGuard(step) || blocksClients(step))
       .map((step) => ({ route, rank, path: route.path.toLowerCase(), step, key: JSON.stringify(step) })),
   )
   const byHost = groupBy(guards, ({ route }) => route.host)
@@ -227,7 +227,7 @@ function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {
     if (match === 'folder' || (given === '' && !when)) return false
     const path = given.toLowerCase()
     const own = new Set(steps.map((step) => JSON.stringify(step)))
-    const isOpen = !steps.some(keepsOut)
+    const isOpen = !steps.some(blocksClients)
     return [...new Set([host, host.replace(/^[^.]+/, '*'), ''])].some((outer) =>
       byHost
         .get(outer)
@@ -236,7 +236,7 @@ function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {
             (outer !== host || guard.rank > rank) &&
             guard.route.scheme === scheme &&
             (path.startsWith(guard.path) || guard.path.startsWith(path)) &&
-            (isOpen || keepsOut(guard.step)) &&
+            (isOpen || blocksClients(guard.step)) &&
             !own.has(guard.key),
         ),
     )

@@ -38,7 +38,7 @@ export function isMovingIn({ rebalance }: Service, task: Task): boolean {
  * Finds the moves of a rebalancing that are in progress, and its first failure. A move counts as in progress until the old task has stopped
  * and the new task has run for the monitor period in the service's update settings.
  */
-export function accountOf(
+export function rebalanceProgress(
   view: StoreView,
   service: Service,
   run: Rebalance,

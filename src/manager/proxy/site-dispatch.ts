@@ -3,9 +3,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
-import { blindSite } from '../../api/http/blind-site.ts'
+import { withClosedAllowLists } from '../../api/http/blind-site.ts'
 import { olderSite } from '../../api/http/older-site.ts'
-import { DEFAULT_PROXY_SETTINGS, hasFront, proxySettings } from '../../api/http/proxy-settings.ts'
+import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, proxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { Timer } from '../../lib/time/clock.ts'
 import type { Session } from '../dispatcher/session.ts'
@@ -109,7 +109,9 @@ export class SiteDispatch implements SiteFeed {
         more: at + SITES_PER_MESSAGE < set.length,
         set: set
           .slice(at, at + SITES_PER_MESSAGE)
-          .map((site) => (isOlder ? olderSite(hasFront(this.#settings) ? blindSite(site) : site) : site)),
+          .map((site) =>
+            isOlder ? olderSite(hasUpstreamProxy(this.#settings) ? withClosedAllowLists(site) : site) : site,
+          ),
         removed: at === 0 ? removed : [],
         thumbprint: this.#thumbprint,
         settings: this.#settings,

@@ -4,7 +4,7 @@ import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import { accountOf, isRebalancing } from '../orchestrator/rebalance-run.ts'
+import { isRebalancing, rebalanceProgress } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
@@ -39,7 +39,7 @@ export function* planMoves(
   { services, onto, volumes, nowMs }: PlanRequest,
 ): Generator<ServiceMoves | undefined, void> {
   const running = view.list('service').filter(isRebalancing)
-  const underWay = running.flatMap((service) => accountOf(view, service, service.rebalance, { nowMs }).underWay)
+  const underWay = running.flatMap((service) => rebalanceProgress(view, service, service.rebalance, { nowMs }).underWay)
   const balance = new Balance(map, underWay)
   for (const service of services) {
     const excluded = isRebalancing(service)

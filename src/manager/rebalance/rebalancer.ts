@@ -12,7 +12,12 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { newTask } from '../orchestrator/new-task.ts'
-import { accountOf, isRebalancing, type MoveUnderWay, type RebalanceProgress } from '../orchestrator/rebalance-run.ts'
+import {
+  isRebalancing,
+  type MoveUnderWay,
+  type RebalanceProgress,
+  rebalanceProgress,
+} from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
@@ -104,7 +109,7 @@ class Pass {
 
   look(service: Rebalanced): void {
     const run = service.rebalance
-    const account = accountOf(this.#view, service, run, this.#context)
+    const account = rebalanceProgress(this.#view, service, run, this.#context)
     const { underWay, failure, nextCheckMs } = account
     const message = failure ?? volumeFailure(this.#view, service, run) ?? this.#stuck(run, account)
     if (message !== undefined) {

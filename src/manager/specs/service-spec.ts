@@ -8,7 +8,7 @@ import { parseConstraint } from '../../api/validation/constraint.ts'
 import { isImageReference } from '../../api/validation/image-reference.ts'
 import { validateDnsName } from '../../api/validation/names.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
-import { type Trial, triedContainerSpec } from './tried-templates.ts'
+import { expandedForExampleTask, type Trial } from './tried-templates.ts'
 
 const LEAST_NANO_CPUS = 1_000_000
 const LEAST_MEMORY_BYTES = 4 * 1024 * 1024
@@ -94,7 +94,7 @@ function validateTask(spec: ServiceSpec, trial: Trial): void {
   }
   validateSecretReferences(task)
   validateConfigReferences(task)
-  validateContainer(triedContainerSpec(spec, trial))
+  validateContainer(expandedForExampleTask(spec, trial))
 }
 
 /** Formats a number as Go does: exponents have two digits. */

@@ -40,7 +40,7 @@ export interface Trial {
  * @throws {CodedError} INVALID_ARGUMENT if a template fails, with the error text of Go's templates, or if the host name would be too long
  *   for every task
  */
-export function triedContainerSpec(spec: ServiceSpec, trial: Trial = {}): ContainerSpec {
+export function expandedForExampleTask(spec: ServiceSpec, trial: Trial = {}): ContainerSpec {
   const { budget = new TemplateBudget(LIMITS.serviceTemplateCharacters), before } = trial
   const container = spec.TaskTemplate?.ContainerSpec ?? {}
   if (budget.isSpent) return container

@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { DataMount } from '../../api/data-mounts.ts'
-import { inItsSlot } from '../../api/hooks/step-job.ts'
+import { asItsReplica } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../api/volumes/record.ts'
@@ -54,7 +54,7 @@ export function removed({ id, meta }: Volume): Change {
 }
 
 export function bindVolumes(view: StoreView, given: Task, nodeId: string, context: ReconcileContext): Binding {
-  const task = inItsSlot(given)
+  const task = asItsReplica(given)
   const mounts = trackedMounts(view, task)
   const bound = mounts.map((mount) => bindMount(view, task, nodeId, mount, context))
   const written = mounts.flatMap((mount) =>
@@ -88,7 +88,7 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
  * copies, drains and the checks of `node rm` would ignore these volumes.
  */
 export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'changes' | 'places'> {
-  const task = inItsSlot(given)
+  const task = asItsReplica(given)
   const volumes = (hasLastingSlot(view, task) ? trackedMounts(view, task) : []).flatMap((mount) => {
     const data = slotData(view, task, mount)
     return mount.writes && data.kind === 'found' ? [data.volumes[0]] : []

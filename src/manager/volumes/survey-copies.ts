@@ -3,7 +3,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { FoundCopies } from '../../api/volumes/commands.ts'
-import { contains, firstLineage, isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import { contains, firstLineage, isReverted, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -67,7 +67,7 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
       groupOf(view, volume).every(({ id }) => owned.get(id)?.some((copy) => copy.generation === generation))
     const best = own.find(isWhole) ?? own[0]
     const [known, later] = [lineageOf(volume), own[0]?.lineage]
-    if (known && later && isSetBack(known, later))
+    if (known && later && isReverted(known, later))
       reached.set(volume.id, { ...known, state: later.state, writtenAt: later.writtenAt })
     listed.set(volume.id, best && (listing(volume, nodeId, best) ?? asListed(volume, nodeId, best)))
   }

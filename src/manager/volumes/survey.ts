@@ -4,7 +4,7 @@
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { type FoundVolume, type Inventory, keptName } from '../../api/volumes/commands.ts'
-import { isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import { isReverted, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import { stampsMatch, type VolumeRecord } from '../../api/volumes/record.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -287,7 +287,7 @@ function isEmptyLeftover({ isEmpty, lineage }: FoundVolume): boolean {
 /** Whether the node has the record's data, or a later state of it. */
 function isSameData(volume: Volume, found: FoundVolume): boolean {
   const [known, { lineage }] = [lineageOf(volume), found]
-  if (known && lineage && isSetBack(lineage, known)) return false
+  if (known && lineage && isReverted(lineage, known)) return false
   if (known && lineage && known.branch !== lineage.branch && !isEmptyLeftover(found)) {
     if (replaces(lineage, known)) return true
     if (replaces(known, lineage)) return false

@@ -3,7 +3,7 @@
 
 import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
-import { inItsSlot } from '../../api/hooks/step-job.ts'
+import { asItsReplica } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { type Filter, filtersOfSlot, passes } from '../placement/filters.ts'
@@ -28,7 +28,7 @@ interface Tie {
  * @param others the task's other placement filters
  */
 export function volumeFilter(view: StoreView, given: Task, others: readonly Filter[]): VolumeFilter | undefined {
-  const task = inItsSlot(given)
+  const task = asItsReplica(given)
   const mounts = trackedMounts(view, task)
   if (mounts.length === 0) return undefined
   const closed = new Set(mounts.flatMap(({ name }) => closedFor(view, name)))

@@ -51,7 +51,7 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
 
 /**
  * Whether the task's slot outlasts the task, so that it can claim volumes. Only replicated services have such slots: a global task already
- * has its node, and a job's slots end with the job. Pass the task of a `pre_start` step through `inItsSlot` first, which gives it the slot
+ * has its node, and a job's slots end with the job. Pass the task of a `pre_start` step through `asItsReplica` first, which gives it the slot
  * of the replica whose volumes it uses.
  */
 export function hasLastingSlot(view: StoreView, task: Task): boolean {

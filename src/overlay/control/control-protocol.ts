@@ -4,7 +4,7 @@
 
 import type { DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
-import type { WitnessOrder } from '../../api/witness.ts'
+import type { WitnessCommand } from '../../api/witness.ts'
 import type { TlsCredentials } from '../../lib/net/tls.ts'
 import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
@@ -28,7 +28,7 @@ export interface ReportAnswer {
 }
 
 export interface WitnessCall {
-  readonly order: WitnessOrder
+  readonly order: WitnessCommand
   /** The node's certificate and key. swarmd-net keeps them in memory only. */
   readonly credentials: TlsCredentials
   readonly engine: EngineLocation

@@ -4,7 +4,7 @@
 import {
   balancedOver,
   type DataPlaneKey,
-  leastDoubted,
+  leastSuspected,
   type OverlayEndpoint,
   type OverlayNetwork,
   type OverlayService,
@@ -301,7 +301,7 @@ function balanced({ record, tasks }: ServiceNode): readonly EndpointNode[] {
 }
 
 function serving(nodes: readonly EndpointNode[]): Extract<Found, { kind: 'addresses' }> {
-  const chosen = new Set(leastDoubted(nodes.map(({ record }) => record)))
+  const chosen = new Set(leastSuspected(nodes.map(({ record }) => record)))
   const addresses = nodes.flatMap((node) => (chosen.has(node.record) ? node.addresses : []))
   return { kind: 'addresses', addresses }
 }

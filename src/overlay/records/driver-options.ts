@@ -43,7 +43,7 @@ export function upstreamsOf(option: unknown): readonly string[] {
  * Returns the entries for the end of HostConfig.Dns that list fallback name servers, which swarmd has chosen and not the user. DNS_ADDRESS
  * is appended as a marker, so that `usersServers` can tell these entries from the user's.
  */
-export function asSpares(servers: readonly string[]): readonly string[] {
+export function fallbackDnsEntries(servers: readonly string[]): readonly string[] {
   return servers.length > 0 ? [...servers, DNS_ADDRESS] : []
 }
 
@@ -53,7 +53,7 @@ export function asSpares(servers: readonly string[]): readonly string[] {
  */
 export const NAME_SERVER_LABEL = 'io.swarmctl.name-server'
 
-/** Returns the servers in HostConfig.Dns that the user has set. The user has set none if the list ends with the marker of `asSpares`. */
+/** Returns the servers in HostConfig.Dns that the user has set. The user has set none if the list ends with the marker of `fallbackDnsEntries`. */
 export function usersServers<T>(servers: readonly T[], labels: Readonly<Record<string, unknown>>): readonly T[] {
   if (servers.length > 2 && servers.at(-1) === DNS_ADDRESS) return []
   return servers[0] === DNS_ADDRESS || servers[0] === labels[NAME_SERVER_LABEL] ? servers.slice(1) : servers

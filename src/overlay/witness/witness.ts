@@ -1,6 +1,6 @@
 // Watches this machine while swarmd is stopped (see api/witness.ts), and decides when its containers are lost.
 
-import { MAX_STOPPING_TASKS, PLANNED_STOP_MS, type WitnessOrder, type WitnessReport } from '../../api/witness.ts'
+import { MAX_STOPPING_TASKS, PLANNED_STOP_MS, type WitnessCommand, type WitnessReport } from '../../api/witness.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Dialer } from '../../lib/net/connection.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
@@ -23,7 +23,7 @@ export interface WatchedMachine {
 }
 
 export interface WitnessOptions {
-  readonly order: WitnessOrder
+  readonly order: WitnessCommand
   readonly machine: WatchedMachine
   readonly dialer: Dialer
   readonly clock: Clock

@@ -1,8 +1,8 @@
 // Writes Caddy's JSON configuration for a set of sites. Caddy's own certificate management is off: the proxy contacts
 // neither an ACME server nor an OCSP server, and writes no key to a disk.
 
-import { blindSite } from '../../api/http/blind-site.ts'
-import { DEFAULT_PROXY_SETTINGS, hasFront, type ProxySettings } from '../../api/http/proxy-settings.ts'
+import { withClosedAllowLists } from '../../api/http/blind-site.ts'
+import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, type ProxySettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { ACCESS_LOG, ACCESS_LOGGER, LOG_FIELDS } from './caddy-access-log.ts'
@@ -75,13 +75,13 @@ export function caddyConfig(
   options: ConfigOptions = {},
 ): object {
   const { lookup, settings: wanted = DEFAULT_PROXY_SETTINGS } = options
-  const isBlind = dialect === '2.6' && hasFront(wanted)
+  const isBlind = dialect === '2.6' && hasUpstreamProxy(wanted)
   const settings = isBlind ? DEFAULT_PROXY_SETTINGS : wanted
   // A proxy without the lookup table writes no access log: it has no volume for the log, or its Caddy is too old to add our fields.
   const logsAccess = settings.logsAccess && lookup !== undefined
   const sites = all
     .filter((site) => !lookup || hasOddNames(site))
-    .map((site) => (isBlind ? blindSite(site) : site))
+    .map((site) => (isBlind ? withClosedAllowLists(site) : site))
     .sort((a, b) => compareText(a.host, b.host))
   const first = [...(logsAccess ? [LOG_FIELDS] : []), ...frontRoutes(settings, dialect), forwardedHeaders(settings)]
   const challenge = thumbprint ? [challengeRoute(thumbprint)] : []
@@ -108,7 +108,7 @@ export function caddyConfig(
   }
   const https = {
     // Answer ACME challenges here too if a CDN or load balancer is in front of the proxy: it may redirect the ACME server to HTTPS.
-    ...server((routesOf) => [...(hasFront(settings) ? challenge : []), ...routesOf('https')]),
+    ...server((routesOf) => [...(hasUpstreamProxy(settings) ? challenge : []), ...routesOf('https')]),
     ...frontFields(settings, [{ wrapper: 'tls' }]),
     listen: [':443'],
     tls_connection_policies: lookup ? CONNECTION_POLICIES : [{}],

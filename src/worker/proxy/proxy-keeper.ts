@@ -1,7 +1,7 @@
 // Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node runs two proxies during an update of
 // the proxy's service. Without the leader or the worker, a proxy keeps its last configuration.
 
-import { DEFAULT_PROXY_SETTINGS, hasFront } from '../../api/http/proxy-settings.ts'
+import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { ProxyReport } from '../../api/spec.ts'
 import { untilAborted } from '../../lib/async/scope.ts'
@@ -126,7 +126,7 @@ export class ProxyKeeper {
         state.loader?.dialect === '2.6' &&
         sites.find(({ routes }) => routes.some(({ backend }) => backend.proxyProtocol))
       state.problem = lacking ? `${lacking.host} answers 503: the PROXY protocol needs Caddy 2.7 or later` : ''
-      if (state.loader?.dialect === '2.6' && hasFront(frame.settings))
+      if (state.loader?.dialect === '2.6' && hasUpstreamProxy(frame.settings))
         state.problem ||=
           'trusted proxies and the PROXY protocol need Caddy 2.8 or later; routes with "allow" answer 503'
       state.thumbprint = frame.thumbprint

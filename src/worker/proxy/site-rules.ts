@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { olderSite } from '../../api/http/older-site.ts'
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
-import { type Condition, isGuard, keepsOut } from '../../api/routes/route.ts'
+import { blocksClients, type Condition, isGuard } from '../../api/routes/route.ts'
 import { routeHandlers } from './caddy-handlers.ts'
 import { answer, type CaddyRoute, type Dialect, redirect } from './caddy-routes.ts'
 
@@ -62,10 +62,10 @@ function underConditions(
   const handle = [{ handler: 'subroute', routes: handlers }]
   const readings = [allOf([...ofPath, ...when], 'traefik'), allOf(when, 'application')]
   if (isDeepStrictEqual(readings[0], readings[1])) return [{ match: readings.slice(1), handle }]
-  if (!isStrict && steps.some((step) => isGuard(step) || keepsOut(step))) return [{ match: readings, handle }]
+  if (!isStrict && steps.some((step) => isGuard(step) || blocksClients(step))) return [{ match: readings, handle }]
   const agreed: CaddyRoute = { match: [every(readings)], handle }
   // If only one reading matches, refuse the request: a later route may have other access checks, so neither route is safe.
-  return steps.some(keepsOut) ? [agreed, { match: readings, handle: [answer(400, 'Bad Request\n')] }] : [agreed]
+  return steps.some(blocksClients) ? [agreed, { match: readings, handle: [answer(400, 'Bad Request\n')] }] : [agreed]
 }
 
 function allOf(conditions: readonly Condition[], reading: Reading): object {

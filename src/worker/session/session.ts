@@ -3,11 +3,11 @@
 
 import { setMaxListeners } from 'node:events'
 import {
-  agreedSilenceMs,
+  DEFAULT_HEARTBEAT_INTERVAL_MS,
   DISPATCHER_PROTOCOL_VERSION,
+  extraHeartbeatIntervalMs,
   type ManagerAddress,
   type ManagerMessage,
-  OWN_PACE_MS,
   SESSION_CLOSE,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
@@ -71,7 +71,7 @@ const WELCOME_TIMEOUT_MS = 3_000
 const FENCED_PAUSE_MS = 2_500
 /**
  * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and
- * more if the pause between them would exceed OWN_PACE_MS. In its answer to a heartbeat, the leader may ask for a different
+ * more if the pause between them would exceed DEFAULT_HEARTBEAT_INTERVAL_MS. In its answer to a heartbeat, the leader may ask for a different
  * pause, of up to half the time of silence.
  */
 const HEARTBEATS_PER_PERIOD = 5
@@ -225,7 +225,7 @@ export class Session {
 
   #rest(pauseMs: number): void {
     this.#beat(pauseMs)
-    this.#restsUntilMs = this.#options.clock.nowMs() + agreedSilenceMs(pauseMs)
+    this.#restsUntilMs = this.#options.clock.nowMs() + extraHeartbeatIntervalMs(pauseMs)
     this.#heard()
   }
 
@@ -240,10 +240,10 @@ export class Session {
   }
 
   get #periodMs(): number {
-    return this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * OWN_PACE_MS
+    return this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * DEFAULT_HEARTBEAT_INTERVAL_MS
   }
 
-  #beat(pauseMs: number = Math.min(OWN_PACE_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
+  #beat(pauseMs: number = Math.min(DEFAULT_HEARTBEAT_INTERVAL_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
     this.#heartbeat?.cancel()
     // Use the real clock, which also counts stalls of this process, because the leader's timeout keeps running during a stall.
     this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {

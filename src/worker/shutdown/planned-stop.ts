@@ -6,7 +6,7 @@ import type { ManagerAddress, WorkerMessage } from '../../api/dispatcher.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
-import { PLANNED_STOP_MS, type WatchedContainer, type WitnessOrder } from '../../api/witness.ts'
+import { PLANNED_STOP_MS, type WatchedContainer, type WitnessCommand } from '../../api/witness.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
@@ -88,7 +88,7 @@ export class PlannedStop {
 /** Starts and dismisses the witness: a process that watches the containers while the worker is stopped. The methods never throw. */
 export interface WitnessHost {
   /** @returns whether the witness has reached a leader */
-  begin(order: WitnessOrder): Promise<boolean>
+  begin(order: WitnessCommand): Promise<boolean>
   dismiss(): Promise<void>
 }
 

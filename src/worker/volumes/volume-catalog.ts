@@ -9,7 +9,7 @@ import { storageOf } from '../../api/data-mounts.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { chosen, isSetBack, type Lineage } from '../../api/volumes/lineage.ts'
+import { chosen, isReverted, type Lineage } from '../../api/volumes/lineage.ts'
 import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
@@ -83,7 +83,7 @@ export class VolumeCatalog {
     const volume = await this.#matching(wanted)
     if (!volume || !wanted.reached || !isReadable(volume)) return volume !== undefined
     const lineage = await this.#marks.read(marked(volume))
-    return !(lineage && isSetBack(lineage, wanted.reached))
+    return !(lineage && isReverted(lineage, wanted.reached))
   }
 
   /** Changes the lineage of a volume, if it is a plain directory. */

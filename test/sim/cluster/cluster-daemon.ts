@@ -108,7 +108,7 @@ export class Daemon {
       }),
       onClusterChange: (message) => this.#onCluster(message),
       attachmentsInUse: () => this.attachments.inUse(),
-      onAssigned: () => this.attachments.tellAgain(),
+      onAssigned: () => this.attachments.resendStates(),
     })
     this.attachments = new ContainerAttachments({ agent: this.#agent, executor: options.guests, log })
   }

@@ -112,7 +112,7 @@ export class ManagerPart {
         (decided) => this.manager.gate.ask(decided),
       ),
       this.manager.raft.subscribe(() => {
-        if (this.manager.mayJudge()) this.#recheck(() => true)
+        if (this.manager.mayRefuseNode()) this.#recheck(() => true)
       }),
       this.manager.store.subscribe((events) => {
         const nodes = new Set(events.flatMap((event) => (event.objectKind === 'node' ? [event.id] : [])))

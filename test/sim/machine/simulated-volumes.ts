@@ -14,7 +14,7 @@ import {
   covers,
   firstLineage,
   granted,
-  isSetBack,
+  isReverted,
   type Lineage,
   reusableGenerations,
 } from '../../../src/api/volumes/lineage.ts'
@@ -138,7 +138,7 @@ export class SimulatedVolumes implements NodeVolumes {
   async has({ name, stamp, reached }: RequiredVolume): Promise<boolean> {
     const [found, lineage] = [this.volumes.get(name), this.#update(name)]
     return (
-      found !== undefined && stampsMatch(found.stamp, stamp) && !(lineage && reached && isSetBack(lineage, reached))
+      found !== undefined && stampsMatch(found.stamp, stamp) && !(lineage && reached && isReverted(lineage, reached))
     )
   }
 

@@ -1,6 +1,6 @@
 // The witness of a simulated machine: the real one, looking at the simulated engine.
 
-import type { WitnessOrder } from '../../../src/api/witness.ts'
+import type { WitnessCommand } from '../../../src/api/witness.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import type { Dialer } from '../../../src/lib/net/connection.ts'
 import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'
@@ -26,7 +26,7 @@ export class SimulatedWitness implements WitnessHost {
     this.#clock = AwakeClock.of(clock)
   }
 
-  begin(order: WitnessOrder): Promise<boolean> {
+  begin(order: WitnessCommand): Promise<boolean> {
     const runs = (id: string): boolean =>
       this.#engine.containers().some(({ taskId, state }) => taskId === id && state === 'running')
     const machine: WatchedMachine = {

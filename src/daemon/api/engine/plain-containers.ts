@@ -6,7 +6,7 @@ import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { randomName } from '../../../manager/control/services/random-name.ts'
 import { restoreOwnName } from '../../../overlay/driver/own-name.ts'
 import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'
-import { asSpares, NAME_SERVER_LABEL } from '../../../overlay/records/driver-options.ts'
+import { fallbackDnsEntries, NAME_SERVER_LABEL } from '../../../overlay/records/driver-options.ts'
 import { START_MS } from '../../../worker/docker/attachments-in-use.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'
 import { clusterNameOf } from '../../../worker/docker/part-names.ts'
@@ -88,7 +88,7 @@ async function create(server: Server, spares: SpareNameServers, call: Call): Pro
     // defaults.
     const needsOurs = own.length === 0 && (await server.engine.limits()).newestMinor < WAITS_FOR_RESOLVER_MINOR
     const users = asList(host.Dns)
-    const later = needsOurs && users.length === 0 ? asSpares(await spares.current()) : users
+    const later = needsOurs && users.length === 0 ? fallbackDnsEntries(await spares.current()) : users
     const ours = needsOurs ? networks.nameServer : undefined
     const rewritten = {
       ...body,

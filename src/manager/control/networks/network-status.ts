@@ -3,7 +3,7 @@
 import { holdsAddresses } from '../../../api/object-facts.ts'
 import type { AllocatedSubnet, Network } from '../../../api/objects.ts'
 import { addressCount, containsAddress, type IpAddress, parseAddress, parseCidr } from '../../../lib/ip/cidr.ts'
-import { ordinaryReserved } from '../../addresses/address-pool.ts'
+import { reservedAddresses } from '../../addresses/address-pool.ts'
 import type { StoreView } from '../../store/types.ts'
 
 interface SubnetStatus {
@@ -35,7 +35,7 @@ function statusOf(subnet: AllocatedSubnet, held: readonly IpAddress[]): SubnetSt
   if (!cidr) return { IPsInUse: 0, DynamicIPsAvailable: 0 }
   const range = parseCidr(subnet.ipRange) ?? cidr
   const inside = held.filter((address) => containsAddress(cidr, address)).map(({ value }) => value)
-  const taken = [...new Set([...ordinaryReserved(subnet), ...inside])]
+  const taken = [...new Set([...reservedAddresses(subnet), ...inside])]
   const inRange = taken.filter((value) => containsAddress(range, { family: cidr.family, value }))
   // Docker caps the count at 2^64 - 1. A double would round that up to a number that clients reject, so the cap here is lower.
   const available = Math.min(Number(addressCount(range) - BigInt(inRange.length)), Number.MAX_SAFE_INTEGER)

@@ -5,7 +5,7 @@ import { olderOutcome } from '../../../api/http/older-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
-import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/routes/route.ts'
+import { blocksClients, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/routes/route.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { misplacedLabels, unreadLabels } from '../../../traefik/label-mistakes.ts'
 import { type CertificateState, certificateState } from '../../http/certificate-state.ts'
@@ -56,7 +56,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
       const secure = route.scheme === 'https' ? state : undefined
       // If the route restricts access, the warning about proxies on down nodes comes early in `Problems`, because `route ls` shows only the
       // first problem.
-      const isGuarded = steps.some(keepsOut)
+      const isGuarded = steps.some(blocksClients)
       const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
       return {
         URL: routeUrl(route),

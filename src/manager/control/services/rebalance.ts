@@ -12,7 +12,7 @@ import { MAX_REBALANCE_AT_ONCE } from '../../../api/settings/cluster.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { accountOf, isRebalancing } from '../../orchestrator/rebalance-run.ts'
+import { isRebalancing, rebalanceProgress } from '../../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import { newRebalance, planMoves, type ServiceMoves } from '../../rebalance/rebalance-plan.ts'
@@ -150,7 +150,7 @@ export function rebalanceStatus(
     const { rebalance: run } = service
     if (!run) return []
     const [whole, stored] = [wholeView(view), storedObject(view, service)]
-    const { underWay } = accountOf(whole, stored, run, { nowMs })
+    const { underWay } = rebalanceProgress(whole, stored, run, { nowMs })
     const volume = run.state === 'running' ? movingVolume(whole, stored) : undefined
     const moving = underWay.map(({ task }) => task.slot)
     const message =

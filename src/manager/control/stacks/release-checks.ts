@@ -20,7 +20,7 @@ import { releasedServices, revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
 import { referenceChecks } from '../../specs/service-checks.ts'
-import { triedContainerSpec } from '../../specs/tried-templates.ts'
+import { expandedForExampleTask } from '../../specs/tried-templates.ts'
 import { outOfSequence } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
@@ -152,7 +152,10 @@ const IN_EACH_TASK = 'With per_replica: true, the step runs in each new task ins
 export function checkPreStart(view: StoreView, spec: ServiceSpec, current: Service | undefined): void {
   const { Labels: serviceLabels = {}, TaskTemplate: task = {} } = spec
   for (const step of releaseSteps(serviceLabels))
-    triedContainerSpec({ ...spec, TaskTemplate: { ContainerSpec: stepContainer(task.ContainerSpec ?? {}, step) } }, {})
+    expandedForExampleTask(
+      { ...spec, TaskTemplate: { ContainerSpec: stepContainer(task.ContainerSpec ?? {}, step) } },
+      {},
+    )
   const named = task.ContainerSpec?.Mounts?.find(({ Source = '' }) => /\{\{.*\.Service\.ID\b/.test(Source))
   if (named && !current)
     throw invalidArgument(`pre_start cannot find ${named.Source}: the service has no id yet. ${IN_EACH_TASK}`)

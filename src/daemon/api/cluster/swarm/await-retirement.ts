@@ -1,7 +1,7 @@
 // Makes `swarm leave` and `node rm` wait for volumes that are being moved. The wait runs on the node that has the client's connection, so
 // it survives a change of the leader and the time limit of forwarded requests, and it ends when the client disconnects.
 
-import { type HoldJson, lastingHolds } from '../../../../api/retirement.ts'
+import { blockingHolds, type HoldJson } from '../../../../api/retirement.ts'
 import { unlessAborted } from '../../../../lib/async/scope.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
@@ -26,7 +26,7 @@ export async function awaitRetirement(
   let holds = first
   let silentSinceMs: number | undefined
   while (!signal.aborted) {
-    const lasting = lastingHolds(holds, first)
+    const lasting = blockingHolds(holds, first)
     if (holds.length === 0 || lasting.length > 0) return lasting
     await sleep(clock, POLL_MS, signal)
     try {
