@@ -1,9 +1,12 @@
 // One machine with --metrics-addr, as Prometheus, load balancers and support see it, beginning before its swarm exists.
 
+import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
+import { firstOutput } from '../../lab/first-output.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
@@ -131,6 +134,27 @@ soakTest('a node is not ready while its engine is stopped, and ready again after
   t.equal((await fetch('/healthz')).status, 200)
   await host.startEngine()
   await isReady()
+})
+
+t.test('a webhook gets the test message of its channel', async (t) => {
+  const script = `require('node:http').createServer(async (request, response) => {
+    console.log(await require('node:stream/consumers').text(request))
+    response.end()
+  }).listen(9999, () => console.log('listening'))`
+  const [program = '', ...args] = host.execArgv([
+    process.execPath,
+    '-e',
+    `${script}; process.stdin.on('end', process.exit).resume()`,
+  ])
+  const receiver = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+  t.teardown(() => receiver.stdin.end())
+  await firstOutput(receiver, receiver.stdout)
+  const lines: string[] = []
+  createInterface(receiver.stdout).on('line', (line) => lines.push(line))
+  await swarmctl(['notify', 'create', '--type', 'webhook', 'ops'], `http://${host.address}:9999/\n`)
+  await swarmctl(['notify', 'test', 'ops'])
+  const message = await waitFor('the message', async () => lines.find((line) => line.includes('"Test"')), WAIT_MS)
+  t.match(JSON.parse(message), { status: 'firing', alerts: [{ labels: { alertname: 'Test' } }] })
 })
 
 t.test('a support bundle contains the node’s state and log, and no secret', async (t) => {

@@ -1,6 +1,6 @@
-// Releases and schedules on real hosts: a migration runs once although its release is rolled back, and a job runs when it is due.
+// Releases and schedules on real hosts: plans, rollbacks that run no migration again, and a job that runs when it is due.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { freshCluster } from './support/fresh-cluster.ts'
@@ -17,8 +17,8 @@ function linesOf(name: string): readonly string[] {
   return existsSync(path) ? readFileSync(path, 'utf8').split('\n').slice(0, -1) : []
 }
 
-function deploy(version: string, web: string) {
-  const stack = `services:
+function stackFile(version: string, web: string): string {
+  return `services:
   migrate:
     image: busybox
     command: [sh, -c, 'echo ${version} >>/shared/migrations']
@@ -29,7 +29,10 @@ function deploy(version: string, web: string) {
     ports: ['${PORT}:80']
     depends_on: {migrate: {condition: service_completed_successfully}}
     deploy: {update_config: {monitor: 1s}}`
-  return lab.deploy('shop', { files: { 'stack.yml': stack }, flags: ['--rollback-on-failure'] })
+}
+
+function deploy(version: string, web: string) {
+  return lab.deploy('shop', { files: { 'stack.yml': stackFile(version, web) }, flags: ['--rollback-on-failure'] })
 }
 
 t.test('a release that fails after its migration is rolled back, and no migration runs again', async (t) => {
@@ -40,6 +43,21 @@ t.test('a release that fails after its migration is rolled back, and no migratio
   t.match(failed.stderr, 'A migration is not undone')
   t.equal(await lab.page(PORT), 'v1')
   t.same(linesOf('migrations'), ['v1', 'v2'])
+})
+
+t.test('a plan changes nothing, and a rollback by hand brings the earlier page back', async (t) => {
+  const file = join(lab.folder, 'planned.yml')
+  writeFileSync(file, stackFile('v3', serving('echo v3')))
+  t.match(
+    (await lab.swarmctl(['stack', 'plan', '--resolve-image=never', '-c', file, 'shop'])).stdout,
+    /shop_web[^]*echo v3/,
+  )
+  t.equal(await lab.page(PORT), 'v1')
+  t.match(await deploy('v3', serving('echo v3')), { code: 0 })
+  t.equal(await lab.page(PORT), 'v3')
+  await swarmctl('stack', 'rollback', 'shop')
+  t.equal(await lab.page(PORT), 'v1')
+  t.same(linesOf('migrations'), ['v1', 'v2', 'v3'])
 })
 
 t.test('a scheduled job starts one container for each run', async (t) => {

@@ -1,4 +1,4 @@
-// What a client gets from a service with default update settings during an update or a drain, also one that goes wrong.
+// What a client gets from a service with default update settings during an update, a drain or a rebalancing, also one that goes wrong.
 
 import t from 'tap'
 import type { ServiceJson } from '../../src/api/docker-json.ts'
@@ -58,6 +58,25 @@ t.test('a drain of the node that has all replicas loses no request', async (t) =
   const { failures, sent } = await clients.stop()
   t.strictSame(failures, [], `none of ${sent} was lost`)
   await availability('active', 'n2')
+})
+
+t.test('a rebalancing moves a replica to an empty node, and loses no request', async (t) => {
+  const nodeIds = async () =>
+    new Set(
+      (await tasksOf(cluster, n1, 'web')).flatMap(({ NodeID, Status }) => (Status.State === 'running' ? NodeID : [])),
+    )
+  await availability('pause', 'n2')
+  await availability('drain', 'n3')
+  await cluster.waitFor(
+    'both run on one node',
+    async () => (await runningIds('web')).length === 2 && (await nodeIds()).size === 1,
+    WAIT_MS,
+  )
+  for (const node of ['n2', 'n3']) await availability('active', node)
+  const clients = load()
+  await swarmctl('service', 'rebalance', 'web')
+  t.equal((await nodeIds()).size, 2)
+  t.strictSame((await clients.stop()).failures, [])
 })
 
 t.test('an update with default settings loses no request', async (t) => {
