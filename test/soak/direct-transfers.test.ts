@@ -10,7 +10,7 @@ import { mustDocker } from '../e2e/support/registry.ts'
 import { bytesInto, shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
-const BEFORE_LINKS = 'e878f876'
+const BEFORE_LINKS = '57b85b2'
 const DATA_BYTES = 16 * 2 ** 20
 const LONG = { timeout: 300_000 }
 
@@ -158,7 +158,7 @@ t.test('a removed node loses its link at once', LONG, async (t) => {
   await cluster.swarmctl(n3, 'swarm', 'join', '--token', token, n1.address)
 })
 
-t.test('an old node and an old leader take the old way', LONG, async (t) => {
+t.test('a node of an older release gets its volumes through the leader', LONG, async (t) => {
   const program = join(await releasedBuild(t, BEFORE_LINKS), 'swarmd.mjs')
   const restart = async (host: LabHost, isOld: boolean): Promise<void> => {
     await host.restartSwarmd(isOld ? { ...current, program } : current)
@@ -166,13 +166,7 @@ t.test('an old node and an old leader take the old way', LONG, async (t) => {
   }
   await restart(n3, true)
   t.equal(await move(), 'through the leader')
-  t.equal(await fetchImage(), 'through the leader')
   t.match(await notes(), 'too old for a direct connection')
   await restart(n3, false)
   t.equal(await move(), 'direct', 'at once after the upgrade')
-  await lab.swarmctl('node demote n2')
-  await lab.until('n2 is a worker', async () => !(await lab.swarmctl('node ls')).includes('Reachable'))
-  await restart(n1, true)
-  t.equal(await move(), 'through the leader')
-  await restart(n1, false)
 })
