@@ -6,8 +6,7 @@ import type { Clock } from '../lib/time/clock.ts'
 import type { ApiClient } from './docker/client.ts'
 import type { DockerConfig } from './docker/docker-config.ts'
 import type { BROKEN_PIPE } from './line/cli-error.ts'
-import type { Environment, Flag, ObjectKind } from './line/flag.ts'
-import type { Flags } from './line/flags.ts'
+import type { Environment, Flag, Flags, ObjectKind } from './line/flags.ts'
 
 /** How many operands a command takes. */
 export interface Operands {

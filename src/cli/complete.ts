@@ -7,13 +7,10 @@ import type { NetworkJson, SecretJson, ServiceJson } from '../api/docker-json.ts
 import type { ReleaseJson } from '../api/releases/json.ts'
 import { STACK_LABEL } from '../api/stack-plan.ts'
 import type { Command, Context } from './command.ts'
-import { nodeNames } from './docker/node-names.ts'
-import { findCommand } from './find-command.ts'
+import { nodeNames } from './docker/names.ts'
 import { CliError } from './line/cli-error.ts'
-import type { Flag, LabelChoice, ObjectKind } from './line/flag.ts'
-import { Flags } from './line/flags.ts'
-import { globalFlags } from './line/global-flags.ts'
-import { groups, topCommands } from './registry.ts'
+import { type Flag, Flags, globalFlags, type LabelChoice, type ObjectKind } from './line/flags.ts'
+import { findCommand, groups, topCommands } from './registry.ts'
 
 interface Candidate {
   readonly value: string

@@ -2,8 +2,7 @@
 
 import { compareText } from '../lib/text/compare-text.ts'
 import type { Command } from './command.ts'
-import type { Flag } from './line/flag.ts'
-import { globalFlags } from './line/global-flags.ts'
+import { type Flag, globalFlags } from './line/flags.ts'
 import { PROGRAM } from './line/program.ts'
 import { type GroupEntry, groups, topCommands } from './registry.ts'
 

@@ -1,6 +1,7 @@
 // All groups and commands of swarmctl, with the names and summaries that `swarmctl --help` needs. The code of a command
 // is imported only when that command runs.
 
+import yargs, { type Argv } from 'yargs'
 import type { Command } from './command.ts'
 
 export interface GroupEntry {
@@ -24,7 +25,7 @@ export const groups: readonly GroupEntry[] = [
     name: 'config',
     summary: 'Manage Swarm configs',
     section: 'Swarm Commands',
-    load: async () => (await import('./commands/config.ts')).configCommands,
+    load: async () => (await import('./commands/payload.ts')).configCommands,
   },
   {
     name: 'context',
@@ -73,7 +74,7 @@ export const groups: readonly GroupEntry[] = [
     name: 'secret',
     summary: 'Manage Swarm secrets',
     section: 'Swarm Commands',
-    load: async () => (await import('./commands/secret.ts')).secretCommands,
+    load: async () => (await import('./commands/payload.ts')).secretCommands,
   },
   {
     name: 'service',
@@ -176,3 +177,37 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('./commands/why.ts')).whyCommand,
   },
 ]
+
+export type Found =
+  | { readonly kind: 'nothing' }
+  /** The words name a group, but none of its commands. */
+  | { readonly kind: 'group'; readonly group: GroupEntry; readonly commands: readonly Command[] }
+  /** The words name a command. `path` has the real names of its group and of the command, even if the user has typed aliases. */
+  | { readonly kind: 'command'; readonly command: Command; readonly path: readonly string[] }
+
+/** Finds a command by its name or alias, in yargs' tree of commands. Only the group that the user names is loaded. */
+export async function findCommand(words: readonly string[]): Promise<Found> {
+  let found: Found = { kind: 'nothing' }
+  // '/' is passed as the folder, because yargs would otherwise ask for the working directory, which may have been removed.
+  const tree = yargs([], '/').help(false).version(false).detectLocale(false).fail(false)
+  for (const { name, load } of topCommands) {
+    tree.command(name, false, {}, async () => {
+      found = { kind: 'command', command: await load(), path: [name] }
+    })
+  }
+  for (const group of groups) {
+    tree.command(group.name, false, async (branch: Argv) => {
+      const commands = words[1] === 'ls' && group.loadList ? [await group.loadList()] : await group.load()
+      found = { kind: 'group', group, commands }
+      for (const command of commands) {
+        branch.command([command.name, ...(command.aliases ?? [])], false, {}, () => {
+          found = { kind: 'command', command, path: [group.name, command.name] }
+        })
+      }
+    })
+  }
+  // yargs would skip flags, but for Docker a flag ends the name of a command.
+  const firstFlag = words.findIndex((word) => word.startsWith('-'))
+  await tree.parseAsync(firstFlag < 0 ? words : words.slice(0, firstFlag))
+  return found
+}

@@ -10,16 +10,13 @@ import type { Command, Context } from './command.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'
 import { ApiClient, compareVersions } from './docker/client.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
-import { findCommand } from './find-command.ts'
 import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './help.ts'
 import { CliError } from './line/cli-error.ts'
-import type { Environment } from './line/flag.ts'
-import type { Flags } from './line/flags.ts'
-import { globalFlags } from './line/global-flags.ts'
+import { type Environment, type Flags, globalFlags } from './line/flags.ts'
 import { Interruption } from './line/interruption.ts'
 import { FlagError, type Parsed, parse } from './line/parse.ts'
 import { PROGRAM } from './line/program.ts'
-import { groups, topCommands } from './registry.ts'
+import { findCommand, groups, topCommands } from './registry.ts'
 
 export interface Streams {
   readonly stdin: Context['stdin']

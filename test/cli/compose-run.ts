@@ -3,7 +3,7 @@
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
-import type { Environment } from '../../src/cli/line/flag.ts'
+import type { Environment } from '../../src/cli/line/flags.ts'
 import { run } from '../../src/cli/run.ts'
 
 export interface Ran {

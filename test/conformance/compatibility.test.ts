@@ -19,8 +19,7 @@ import {
   unlockDecoder,
 } from '../../src/api/validation/object-decoders.ts'
 import { serviceSpecDecoder } from '../../src/api/validation/service-decoder.ts'
-import type { Flag } from '../../src/cli/line/flag.ts'
-import { globalFlags } from '../../src/cli/line/global-flags.ts'
+import { type Flag, globalFlags } from '../../src/cli/line/flags.ts'
 import { groups, topCommands } from '../../src/cli/registry.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { NODE_FILTERS } from '../../src/manager/control/cluster/nodes.ts'

@@ -7,7 +7,7 @@ import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
-import { contextTlsFolder } from '../../src/cli/docker/context-store.ts'
+import { contextTlsFolder } from '../../src/cli/docker/docker-config.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { releasedBuild } from '../support/released-build.ts'
 

@@ -3,8 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import type { Command } from '../../src/cli/command.ts'
 import { usageLine } from '../../src/cli/help.ts'
-import type { Flag } from '../../src/cli/line/flag.ts'
-import { globalFlags } from '../../src/cli/line/global-flags.ts'
+import { type Flag, globalFlags } from '../../src/cli/line/flags.ts'
 import { groups, topCommands } from '../../src/cli/registry.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'
 

@@ -4,9 +4,9 @@ import t from 'tap'
 import type { OverviewNode, OverviewService } from '../../src/api/observe/overview.ts'
 import type { PageAction } from '../../src/api/page/actions.ts'
 import { haveSpecsChanged, lossOf, subjectOf } from '../../src/ui/model/action-subject.ts'
-import { withNodeNames } from '../../src/ui/model/readable.ts'
 import { keptSlotName } from '../../src/ui/model/slots.ts'
 import { applyOverview, isOnLostNode, type Snapshot } from '../../src/ui/model/snapshot.ts'
+import { withNodeNames } from '../../src/ui/model/texts.ts'
 import { overviewService } from './support/overview-service.ts'
 
 const node = (ID: string, State: OverviewNode['State'] = 'ready'): OverviewNode => ({

@@ -7,11 +7,10 @@ import type { OverviewTask } from '../../src/api/observe/overview.ts'
 import { type UsageRowJson, type UsageSeries, usageValues } from '../../src/api/observe/usage.ts'
 import type { ReleaseCause } from '../../src/api/releases/records.ts'
 import type { UpdateStatus } from '../../src/api/spec.ts'
-import { changeText } from '../../src/ui/model/change-text.ts'
 import { axisOf, type Chart, captionOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
-import { readable } from '../../src/ui/model/readable.ts'
 import { slotsOf, taskListPauseMs, updateSteps } from '../../src/ui/model/slots.ts'
 import type { Snapshot } from '../../src/ui/model/snapshot.ts'
+import { changeText, readable } from '../../src/ui/model/texts.ts'
 
 const MIB = 2 ** 20
 const at = (minute: number): string => `2030-01-01T00:0${minute}:00Z`

@@ -5,8 +5,15 @@ import fc from 'fast-check'
 import t from 'tap'
 import { shellText } from '../../src/lib/text/shell-text.ts'
 import { linkTo, placeOf } from '../../src/ui/model/place.ts'
-import { summaryOf } from '../../src/ui/model/release-text.ts'
-import { bytesText, coresText, fieldText, jobText, sentenceText, spanText } from '../../src/ui/model/texts.ts'
+import {
+  bytesText,
+  coresText,
+  fieldText,
+  jobText,
+  sentenceText,
+  spanText,
+  summaryOf,
+} from '../../src/ui/model/texts.ts'
 import { overviewService } from './support/overview-service.ts'
 
 t.test('numbers are short', async (t) => {

@@ -6,11 +6,10 @@ import { openAgeFile } from '../../lib/crypto/age-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'
 import type { Context } from '../command.ts'
-import { hiddenLine } from '../hidden-line.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Flag } from '../line/flag.ts'
-import { type Flags, textType } from '../line/flags.ts'
+import { type Flag, type Flags, textType } from '../line/flags.ts'
 import { linesOf, readText } from '../line/text-file.ts'
+import { hiddenLine } from '../prompts.ts'
 
 /** Larger files are refused. No backup is this large: its content has at most 512 MiB, and encryption adds little. */
 const MAX_FILE_BYTES = 640 * 1024 * 1024

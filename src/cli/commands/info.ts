@@ -8,7 +8,7 @@ import { ownCommands } from '../docker/client.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, inspectFormatFlag } from '../line/flags.ts'
-import { formatAnswer } from '../output/format-answer.ts'
+import { formatAnswer } from '../output/inspect.ts'
 
 type Json = Readonly<Record<string, unknown>>
 

@@ -17,7 +17,7 @@ const MOST_BYTES = 1024 * 1024
 /** Time limit for reading a log, because the task's node itself may have failed. */
 const TIMEOUT_MS = 5_000
 /** Only a few tasks are shown, because many services often fail for the same cause. */
-export const MOST_TASKS = 3
+const MOST_TASKS = 3
 
 export interface FailedTask {
   readonly id: string
@@ -110,4 +110,40 @@ function shown(line: string): string {
   return plain.length > LINE_CHARACTERS || line.length > 2 * LINE_CHARACTERS
     ? `${plain.slice(0, LINE_CHARACTERS)}…`
     : plain
+}
+
+export interface AwaitedService {
+  readonly id: string
+  readonly name: string
+  /** the service's version when the wait began */
+  readonly sinceIndex: number
+}
+
+/** Builds the error for a command whose wait for services has failed. It includes the causes and last log lines of failed tasks. */
+export async function explainedFailure(
+  context: Context,
+  reasons: readonly string[],
+  services: readonly AwaitedService[],
+): Promise<CliError> {
+  const said = reasons.join('\n')
+  const tasks = await Promise.all(services.slice(0, MOST_TASKS).map((service) => failedTaskOf(context, service)))
+  return new CliError([said, ...(await lastLines(context, tasks.flat(), said))].join('\n'))
+}
+
+/**
+ * Finds the service's last failed task. Any failure during the wait counts, because after a rollback the spec that failed is no longer the
+ * current one. Earlier failures count only if the task has the current spec.
+ */
+async function failedTaskOf(context: Context, { id, name, sinceIndex }: AwaitedService): Promise<FailedTask[]> {
+  const client = await context.client()
+  const list = (more = {}) =>
+    client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [id]: true }, ...more } })
+  try {
+    const during = (await list()).filter(({ Version }) => (Version?.Index ?? 0) > sinceIndex)
+    const last = lastFailed(during) ?? lastFailed(await list({ '_up-to-date': { true: true } }))
+    return last ? [{ id: last.ID, name }] : []
+  } catch (error) {
+    if (error instanceof CliError) return []
+    throw error
+  }
 }

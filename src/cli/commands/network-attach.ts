@@ -3,7 +3,7 @@
 import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, filterType, intType, listType, switchType, textsType, textType } from '../line/flags.ts'
-import { confirm } from './confirm.ts'
+import { confirm } from '../prompts.ts'
 import { csvValues } from './shared.ts'
 
 /** @throws {CliError} for an option without a value */

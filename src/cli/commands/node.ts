@@ -6,8 +6,7 @@ import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Command, Context } from '../command.ts'
-import { NameResolver } from '../docker/names.ts'
-import { reference } from '../docker/node-names.ts'
+import { NameResolver, reference } from '../docker/names.ts'
 import { CliError } from '../line/cli-error.ts'
 import {
   type Flags,
@@ -20,15 +19,13 @@ import {
   switchType,
   textType,
 } from '../line/flags.ts'
-import { inspect } from '../output/inspect.ts'
-import { goTimeText, sortedPairs } from '../output/pretty.ts'
+import { goTimeText, inspect, sortedPairs } from '../output/inspect.ts'
 import { nodeShape } from '../output/shapes/swarm.ts'
 import { capitalize } from '../output/table.ts'
-import { warnAboutLabels } from './label-warnings.ts'
 import { nodeListCommand } from './node-list.ts'
 import { nodeRebalanceCommand } from './rebalance.ts'
 import { retire } from './retirement-wait.ts'
-import { refuseFormatAfterPretty, removeAll, removeEach } from './shared.ts'
+import { refuseFormatAfterPretty, removeAll, removeEach, warnAboutLabels } from './shared.ts'
 
 const ROLES = ['worker', 'manager']
 const AVAILABILITIES = ['active', 'pause', 'drain']

@@ -1,4 +1,4 @@
-// The commands that `swarmctl secret` and `swarmctl config` have in common.
+// The commands of `swarmctl secret` and `swarmctl config`, which differ only in details.
 
 import type { SecretJson } from '../../api/docker-json.ts'
 import { jsonItems } from '../../lib/encoding/json-items.ts'
@@ -21,11 +21,11 @@ import {
   quietFlag,
   textType,
 } from '../line/flags.ts'
-import { inspect } from '../output/inspect.ts'
+import { goTimeText, inspect, sortedPairs } from '../output/inspect.ts'
 import { joinLabels, type Listing, renderListing, row } from '../output/listing.ts'
 import type { StructShape } from '../output/shapes/shape.ts'
-import { warnAboutLabels } from './label-warnings.ts'
-import { refuseFormatAfterPretty, removeAll } from './shared.ts'
+import { configShape, secretShape } from '../output/shapes/swarm.ts'
+import { refuseFormatAfterPretty, removeAll, warnAboutLabels } from './shared.ts'
 
 export interface PayloadKind {
   readonly kind: 'secret' | 'config'
@@ -161,7 +161,7 @@ async function readOrExplain(kind: PayloadKind, context: Context, file: string):
   }
 }
 
-export function payloadCommands(kind: PayloadKind): readonly Command[] {
+function payloadCommands(kind: PayloadKind): readonly Command[] {
   const upper = kind.kind.toUpperCase()
   return [
     {
@@ -215,3 +215,52 @@ export function payloadCommands(kind: PayloadKind): readonly Command[] {
     },
   ]
 }
+
+export const secretCommands = payloadCommands({
+  kind: 'secret',
+  maxBytes: 500 * 1024,
+  shape: secretShape,
+  listing: {
+    table: '{{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.CreatedAt}}\t{{.UpdatedAt}}',
+    headers: { ID: 'ID', Name: 'NAME', Driver: 'DRIVER', CreatedAt: 'CREATED', UpdatedAt: 'UPDATED', Labels: 'LABELS' },
+  },
+  defaultFormat: (context) => context.config.secretFormat,
+  pretty: (secret) => {
+    const labels = sortedPairs(secret.Spec.Labels)
+    return [
+      `ID:              ${secret.ID}`,
+      `Name:              ${secret.Spec.Name ?? ''}`,
+      ...(labels.length > 0
+        ? ['Labels:', ...labels.map(([key, value]) => ` - ${key}${value ? `=${value}` : ''}`)]
+        : []),
+      `Driver:            ${secret.Spec.Driver?.Name ?? ''}`,
+      `Created at:        ${goTimeText(secret.CreatedAt)}`,
+      `Updated at:        ${goTimeText(secret.UpdatedAt)}`,
+    ].join('\n')
+  },
+})
+
+export const configCommands = payloadCommands({
+  kind: 'config',
+  maxBytes: 1000 * 1024,
+  shape: configShape,
+  listing: {
+    table: '{{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}',
+    headers: { ID: 'ID', Name: 'NAME', CreatedAt: 'CREATED', UpdatedAt: 'UPDATED', Labels: 'LABELS' },
+  },
+  defaultFormat: (context) => context.config.configFormat,
+  pretty: (config) => {
+    const labels = sortedPairs(config.Spec.Labels)
+    return [
+      `ID:\t\t\t${config.ID}`,
+      `Name:\t\t\t${config.Spec.Name ?? ''}`,
+      ...(labels.length > 0
+        ? ['Labels:', ...labels.map(([key, value]) => ` - ${key}${value ? `=${value}` : ''}`)]
+        : []),
+      `Created at:            \t${goTimeText(config.CreatedAt)}`,
+      `Updated at:            \t${goTimeText(config.UpdatedAt)}`,
+      'Data:',
+      Buffer.from(config.Spec.Data ?? '', 'base64').toString(),
+    ].join('\n')
+  },
+})

@@ -1,12 +1,13 @@
-// What `swarmctl user` and `swarmctl context` have in common.
+// Texts and warnings about users and their rights, for `swarmctl user`, `swarmctl context` and the restore of a cluster.
 
 import type { NodeJson } from '../../api/docker-json.ts'
-import type { AccessState, RightsJson } from '../../api/rbac/user-json.ts'
+import type { AccessState, RightsJson, UserJson } from '../../api/rbac/user-json.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
-import { isUnknownRoute } from '../docker/unknown-route.ts'
+import { type ApiClient, isUnknownRoute } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
+import { PROGRAM } from '../line/program.ts'
 
 /** A user's stacks as a table cell. "(all)" and "(none)" cannot be mistaken for stack names. */
 export function stacksText({ AllStacks, Stacks }: RightsJson): string {
@@ -55,5 +56,31 @@ export async function warnOfUnreachableManagers(context: Context): Promise<void>
   if (names.length === 0) return
   context.stderr.write(
     `WARNING: ${names.join(', ')} cannot be reached: there the access ends when the manager is back with the others.\n`,
+  )
+}
+
+/**
+ * Lists all users after a restore, so that the admin can check them: a restore makes access valid again that was revoked in the meantime.
+ */
+export async function warnOfRestoredUsers(context: Context, client: ApiClient): Promise<void> {
+  const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch((error: unknown) => {
+    // Not fatal: the cluster is already restored, and an older swarmd has no users.
+    if (!(error instanceof CliError)) throw error
+    context.stderr.write(`WARNING: access that was revoked since is valid again: see "${PROGRAM} context ls".\n`)
+    return []
+  })
+  if (users.length === 0) return
+  const lines = users.map(({ Spec, Certificate }) => {
+    const certificate =
+      Certificate?.State === 'valid' ? `until ${Certificate.Until.slice(0, 10)}` : 'no valid certificate'
+    return `    ${Spec.Name}: ${rightsText(Spec)} (${certificate})\n`
+  })
+  context.stderr.write(
+    `WARNING: these users have the rights and certificates of the restored state, even if they were removed or restricted since:
+
+${lines.join('')}
+Repeat such changes with "${PROGRAM} user rm", "user update", "context revoke" and "stack disallow".
+
+`,
   )
 }

@@ -1,5 +1,6 @@
 // Functions that several groups of commands share.
 
+import type { Scope } from '../../api/settings/setting.ts'
 import { parseCsvRecord } from '../../lib/go-text/csv.ts'
 import type { Context } from '../command.ts'
 import { SilenceError } from '../docker/connection-error.ts'
@@ -55,4 +56,16 @@ export function refuseFormatAfterPretty(flags: Flags): string {
 /** All values of a flag that can be repeated. Each use of the flag can have several values, separated by commas. */
 export function csvValues(flags: Flags, name: string): readonly string[] {
   return flags.list(name).flatMap((text) => (text === '' ? [] : parseCsvRecord(text)))
+}
+
+/**
+ * Warns about mistyped settings where Docker's API has no field for warnings: on nodes, secrets, configs and the cluster.
+ * @param given the values of a label flag: `NAME=VALUE` or `NAME`
+ */
+export async function warnAboutLabels(context: Context, scope: Scope, given: readonly string[]): Promise<void> {
+  if (given.length === 0) return
+  // Imported here, so that commands without labels do not have to load the table of settings.
+  const { labelWarnings } = await import('../../api/settings/warnings.ts')
+  const labels = Object.fromEntries(given.map((text) => [text.replace(/=.*/s, ''), '']))
+  for (const warning of labelWarnings(scope, labels)) context.stderr.write(`${warning}\n`)
 }

@@ -13,8 +13,16 @@ import {
 import type { Command, Context } from '../command.ts'
 import type { RequestOptions } from '../docker/daemon-link.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Flag } from '../line/flag.ts'
-import { type Flags, formatFlag, inspectFormatFlag, listType, quietFlag, switchType, textType } from '../line/flags.ts'
+import {
+  type Flag,
+  type Flags,
+  formatFlag,
+  inspectFormatFlag,
+  listType,
+  quietFlag,
+  switchType,
+  textType,
+} from '../line/flags.ts'
 import { inspect } from '../output/inspect.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct, time } from '../output/shapes/shape.ts'

@@ -7,7 +7,7 @@ import { API_VERSION } from '../docker/client.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, inspectFormatFlag } from '../line/flags.ts'
-import { formatValue } from '../output/format-answer.ts'
+import { formatValue } from '../output/inspect.ts'
 import { fromJson } from '../output/shapes/shape.ts'
 import { alignColumns } from '../output/table.ts'
 

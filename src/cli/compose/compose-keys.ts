@@ -1,9 +1,33 @@
 // The table of keys in a Compose file. The keys of a service are in service-keys.ts.
 
-import { bool, driverOptions, extensible, NAME, nullable, pairs, text, textOrList } from './key-types.ts'
-import { SETTINGS_KEY } from './release-settings.ts'
+import type { ComposeModel } from './model.ts'
 import { serviceShape } from './service-keys.ts'
-import { applied, choice, dict, list, type MapShape, map, refused, unheeded } from './shape.ts'
+import {
+  applied,
+  bool,
+  choice,
+  dict,
+  driverOptions,
+  extensible,
+  list,
+  type MapShape,
+  map,
+  NAME,
+  nullable,
+  pairs,
+  refused,
+  text,
+  textOrList,
+  unheeded,
+} from './shape.ts'
+
+const SETTINGS_KEY = 'x-swarmctl'
+
+/** Reads a setting of the whole stack from `x-swarmctl`. That key is a Compose extension, so that Docker's tools still accept the file. */
+export function releaseSetting({ extensions }: ComposeModel, name: 'keep_scale' | 'rollback_on_failure'): boolean {
+  const settings = extensions?.get(SETTINGS_KEY)
+  return settings instanceof Map && settings.get(name) === true
+}
 
 const external = choice(bool, map({ name: text }, extensible))
 

@@ -6,11 +6,10 @@ import type { Labels } from '../../api/spec.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import * as read from './fields.ts'
-import { bool, command, extensible, pairs, text } from './key-types.ts'
 import type { LoadOptions } from './load-objects.ts'
 import type { HookModel, ServiceModel } from './model.ts'
 import { ComposeError, type MapNode } from './node.ts'
-import { applied, list, map, type Row } from './shape.ts'
+import { applied, bool, command, extensible, list, map, pairs, type Row, text } from './shape.ts'
 
 const privileged = applied(bool, 'refused unless the cluster allows it (io.swarmctl.host-access)')
 

@@ -2,12 +2,11 @@
 
 import { resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 import * as read from './fields.ts'
-import { bool, command, extensible, pairs, text } from './key-types.ts'
 import type { ServiceModel } from './model.ts'
 import { ComposeError, type MapNode, type Position } from './node.ts'
-import { castText, choice, list, map, type Shape } from './shape.ts'
+import { bool, castText, choice, command, extensible, list, map, pairs, type Shape, text } from './shape.ts'
 import { validate } from './validate.ts'
 
 const ACTIONS = ['sync', 'rebuild', 'restart', 'sync+restart', 'sync+exec'] as const

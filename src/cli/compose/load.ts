@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import type { Environment } from '../line/flag.ts'
-import { orExplain } from '../line/or-explain.ts'
+import { orExplain } from '../line/cli-error.ts'
+import type { Environment } from '../line/flags.ts'
 import { fileShape } from './compose-keys.ts'
 import { dependencyWarnings } from './dependencies.ts'
 import { readDotEnv } from './env-file.ts'
@@ -17,7 +17,7 @@ import { ComposeError, type Entry, type MapNode } from './node.ts'
 import { selectServices } from './profiles.ts'
 import { type ComposeFile, readProject } from './project.ts'
 import { StackSize } from './stack-size.ts'
-import { useWarnings } from './uses.ts'
+import { useWarnings } from './validate.ts'
 
 export interface LoadSettings {
   /** The base folder for relative paths, normally the result of `projectDirectory`. */

@@ -18,8 +18,7 @@ import { mergeFiles, mergeObjects, mergeServices, withoutTags } from './merge.ts
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
 import { isOnlyInYamlComments, parseYaml } from './parse-yaml.ts'
 import type { StackSize } from './stack-size.ts'
-import { findUses, refuseForbidden } from './uses.ts'
-import { identity, validate } from './validate.ts'
+import { findUses, identity, refuseForbidden, validate } from './validate.ts'
 
 export interface ComposeFile {
   /** The name that messages show. */

@@ -3,13 +3,13 @@
 import { type IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { AS_HEADER } from '../../api/rbac/caller.ts'
+import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { parseExactJson } from '../../lib/encoding/exact-json.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 import type { Address } from './address.ts'
 import { type ApiRequest, type RequestOptions, readAll } from './daemon-link.ts'
-import { changesSwarm, engineSwarmNote, isDockerEngine } from './engine-swarm.ts'
 import { Failover, type WholeAnswer } from './failover.ts'
 
 type AnswerHead = Omit<WholeAnswer, 'body'>
@@ -31,7 +31,7 @@ export interface ClientOptions {
   readonly apiVersion: string | undefined
   /** the user to act as: every request gets this user's rights instead of the caller's */
   readonly as?: string | undefined
-  /** called once before the first change if the daemon is a Docker Engine (see engine-swarm.ts) */
+  /** called once before the first change if the daemon is a Docker Engine (see `changesSwarm`) */
   readonly note: (text: string) => void
   readonly clock: Clock
   /** a clock whose timers keep the process alive, for pauses between attempts; default: `clock` */
@@ -193,6 +193,55 @@ export async function orUndefined<T>(answer: Promise<T>): Promise<T | undefined>
     return await answer
   } catch (error) {
     if (error instanceof DaemonError && error.status === 404) return undefined
+    throw error
+  }
+}
+
+/**
+ * Docker's API has no codes for errors, so only the text tells an unknown route from a missing object. Whether the daemon or its leader is
+ * too old for the request, or is a Docker Engine.
+ */
+export function isUnknownRoute(error: unknown): boolean {
+  return error instanceof DaemonError && error.message.endsWith('page not found')
+}
+
+/**
+ * Like `isUnknownRoute`, for a request that every role may send. There, "may not administer" also means an unknown route, because a daemon
+ * refuses unknown requests of non-admins with this text.
+ */
+export function isUnknownOpenRoute(error: unknown): boolean {
+  return isUnknownRoute(error) || (error instanceof DaemonError && error.message.includes('may not administer'))
+}
+
+// A Docker Engine has a Swarm of its own and answers the same requests as swarmd. If the user has selected an engine
+// (with -H, DOCKER_HOST or a context), commands that change the engine's Swarm print a note, because the user may have
+// meant the cluster of swarmd.
+
+const SWARM_PATH = /^\/(?:swarm|nodes|services|secrets|configs)(?:\/|$)/
+
+/** Whether a request changes a cluster, either the engine's Swarm or swarmd's cluster. */
+function changesSwarm(method: string, path: string, body: unknown): boolean {
+  if (method === 'GET' || method === 'HEAD') return false
+  if (SWARM_PATH.test(path)) return true
+  return path === '/networks/create' && (body as { readonly Driver?: string } | undefined)?.Driver === 'overlay'
+}
+
+/** @param server value of the response header `Server`: "Docker/28.2.2 (linux)" or "swarmd/1.0.0 (linux)" */
+export const isDockerEngine = (server: string): boolean => server.startsWith('Docker/')
+
+const engineSwarmNote = (host: string): string =>
+  `Note: ${host} is a Docker Engine. This command changes the engine's own Swarm, not the cluster of swarmd.`
+
+/**
+ * Finds out whether the user has a restricted role, so that messages do not advise something that the role forbids. The user's role;
+ * undefined for an admin, and for a daemon that has no roles.
+ */
+export async function restrictedRole(client: ApiClient): Promise<string | undefined> {
+  try {
+    const { Role } = await client.json<WhoamiJson>('GET', '/swarmd/whoami')
+    return Role === 'admin' ? undefined : Role
+  } catch (error) {
+    if (error instanceof DaemonError) return undefined
     throw error
   }
 }

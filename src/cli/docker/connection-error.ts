@@ -1,8 +1,9 @@
 // Errors for a daemon that cannot be reached or does not speak HTTP.
 
+import { existsSync } from 'node:fs'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { CliError } from '../line/cli-error.ts'
-import { thisMachine, unreachableText } from './unreachable.ts'
+import { DOCKER_SOCKET, SWARMD_SOCKET } from './address.ts'
 
 /** The daemon cannot be reached. The message tells the user what to do. */
 export class ConnectionError extends CliError {}
@@ -55,4 +56,33 @@ function explained(host: string, error: unknown): ConnectionError {
 function answered(error: unknown): string {
   const { rawPacket } = error as { readonly rawPacket?: Buffer }
   return JSON.stringify((rawPacket ?? Buffer.alloc(0)).toString('utf8', 0, 200).trim())
+}
+
+export interface Machine {
+  /** Whether systemd runs and has a unit for swarmd. */
+  readonly hasUnit: boolean
+  readonly hasEngine: boolean
+}
+
+const UNITS = ['/etc/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system']
+
+function thisMachine(): Machine {
+  const hasUnit = existsSync('/run/systemd/system') && UNITS.some((folder) => existsSync(`${folder}/swarmd.service`))
+  return { hasUnit, hasEngine: existsSync(DOCKER_SOCKET) }
+}
+
+/** The error text for a daemon that cannot be reached. It tells the user how to start swarmd on this machine. */
+export function unreachableText(host: string, { hasUnit, hasEngine }: Machine): string {
+  const cannot = `Cannot connect to the daemon at ${host}.`
+  if (host === `unix://${DOCKER_SOCKET}`) return `${cannot} Is the Docker Engine running?`
+  if (host !== `unix://${SWARMD_SOCKET}`) {
+    return `${cannot} Is swarmd running?\nStart swarmd on that machine, or select another daemon with -H or DOCKER_HOST.`
+  }
+  const start = hasUnit
+    ? 'Start it with `sudo systemctl start swarmd`. If it stops again, `journalctl -u swarmd` shows the reason.'
+    : 'Start it as root and leave it running: `sudo swarmd`.'
+  const engine = hasEngine
+    ? `\nNothing was sent to the Docker Engine of this machine. Its own Swarm is another cluster: select it with \`-H unix://${DOCKER_SOCKET}\`.`
+    : ''
+  return `${cannot} swarmd is not running on this machine.\n${start}${engine}`
 }

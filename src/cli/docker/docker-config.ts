@@ -7,7 +7,7 @@ import type { RegistryLogin } from '../../api/registry-login.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { corruptBase64At } from '../../lib/go-text/base64.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
 import { firstJsonValue, JsonFields } from './go-json.ts'
 
@@ -102,3 +102,23 @@ function loginOf(serveraddress: string, entry: JsonFields, problems: string[]): 
     registrytoken: entry.text('registrytoken'),
   }
 }
+
+// The paths of docker's contexts on this machine. The folder of a context is named after the SHA-256 of the context's
+// name.
+
+/** The field of a context's metadata that lists the addresses of all managers. The docker CLI keeps fields that it does not know. */
+export const MANAGERS_KEY = 'io.swarmctl.managers'
+
+/** @param directory ~/.docker or the value of --config */
+export function contextFile(directory: string, name: string): string {
+  return join(directory, 'contexts', 'meta', hashed(name), 'meta.json')
+}
+
+/** The folder with ca.pem, cert.pem and key.pem. Each file may be missing. */
+export function contextTlsFolder(directory: string, name: string): string {
+  return join(directory, 'contexts', 'tls', hashed(name), 'docker')
+}
+
+/** node:crypto is loaded only here, because it is slow to load, and only commands that use a context need it. */
+const hashed = (name: string): string =>
+  process.getBuiltinModule('node:crypto').createHash('sha256').update(name).digest('hex')

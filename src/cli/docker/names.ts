@@ -1,9 +1,9 @@
-// Finds the names of nodes and services by their ids, for listings and logs. If an object is gone or cannot be read,
-// its id is shown instead.
+// Converts between the ids and the names of nodes and services. Listings and logs show the id of an object that is gone or cannot be read.
 
+import type { InfoJson, NodeJson } from '../../api/docker-json.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import type { ApiClient } from './client.ts'
-import { DaemonError } from './client.ts'
+import { CliError } from '../line/cli-error.ts'
+import { type ApiClient, DaemonError } from './client.ts'
 import { ConnectionError } from './connection-error.ts'
 
 interface NamedNode {
@@ -61,4 +61,20 @@ export class NameResolver {
     }
     return known
   }
+}
+
+/** Replaces `self` by the id of the node that the daemon runs on; returns any other reference unchanged. */
+export async function reference(client: ApiClient, ref: string): Promise<string> {
+  if (ref !== 'self') return ref
+  const info = await client.json<InfoJson>('GET', '/info')
+  const id = info.Swarm?.NodeID
+  if (id) return id
+  // without a cluster, the node has no id: this request then fails with the daemon's explanation
+  await client.json('GET', '/nodes')
+  throw new CliError('node ID not found in /info')
+}
+
+export async function nodeNames(client: ApiClient): Promise<readonly string[]> {
+  const nodes = await client.json<NodeJson[]>('GET', '/nodes')
+  return nodes.map((node) => node.Description?.Hostname ?? node.ID)
 }

@@ -4,7 +4,7 @@ import { isAbsolute, resolve } from 'node:path'
 import { isRemoteContext } from '../compose/load-build.ts'
 import type { BuildModel, ComposeModel } from '../compose/model.ts'
 import { ComposeError } from '../compose/node.ts'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 
 export interface BuildCall {
   readonly flags: readonly string[]

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 import { errorMessage } from '../../lib/errors.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 
 export interface Builder {
   readonly environment: Environment

@@ -1,15 +1,32 @@
 // Sends a built image to the cluster: to the manager that swarmctl talks to, and from there to the nodes. Each gets only the layers that it
 // lacks.
 
-import { join } from 'node:path'
+import { createReadStream } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, posix } from 'node:path'
 import { createInterface } from 'node:readline'
-import { type ImageOffer, LAYERS_MISSING_STATUS, type OfferAnswer, type PushLine } from '../../api/images/json.ts'
+import type { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { createGzip } from 'node:zlib'
+import {
+  type ImageOffer,
+  LAYERS_MISSING_STATUS,
+  type OfferAnswer,
+  type PushLine,
+  UPLOAD_HEAD,
+  type UploadHead,
+} from '../../api/images/json.ts'
+import { LIMITS } from '../../api/limits.ts'
+import { type StreamedEntry, tarEntries } from '../../lib/encoding/read-tar.ts'
+import { type StreamedFile, type TarFile, tarStream } from '../../lib/encoding/write-tar.ts'
+import { errorMessage } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { DaemonError } from '../docker/client.ts'
+import { CliError } from '../line/cli-error.ts'
 import { type BuildSite, type BuiltService, type BuiltVariant, imagesPath } from './build-service.ts'
 import { mustDocker } from './builder.ts'
-import { inTemporaryFolder } from './temporary-folder.ts'
-import { readSavedImage, uploadArchive } from './upload-archive.ts'
 
 /** A failed push to a node causes only a warning, because the node asks for the image when it gets a task. @throws {CliError} */
 export async function sendImage(site: BuildSite, { service, image, variants }: BuiltService): Promise<void> {
@@ -63,8 +80,82 @@ async function upload(
   })
 }
 
+/** A temporary folder that only this user can read. */
+async function inTemporaryFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
+  const folder = await mkdtemp(join(tmpdir(), 'swarmctl-build-')).catch((error: unknown) => {
+    throw new CliError(`--build needs a temporary folder (see TMPDIR): ${errorMessage(error)}`)
+  })
+  try {
+    return await work(folder)
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+  }
+}
+
 export function pushText({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine): string {
   if (State === 'present') return 'already there'
   const layers = `${Layers} of ${Total} ${Total === 1 ? 'layer' : 'layers'}`
   return State === 'sending' ? `sending ${layers}` : `loaded (${layers}, ${bytesSize(Bytes)})`
+}
+
+// Converts the output of `docker save` into the upload format for a built image (see UPLOAD_HEAD).
+
+export interface SavedImage {
+  readonly file: string
+  readonly head: UploadHead
+  /** the path of each layer in the archive */
+  readonly paths: readonly string[]
+}
+
+/**
+ * @param diffIds the DiffIDs of the image's layers
+ * @throws {CliError} if the file lacks a part of the image, or the image is too large
+ */
+export async function readSavedImage(file: string, diffIds: readonly string[]): Promise<SavedImage> {
+  const [sizes, links, documents] = [new Map<string, number>(), new Map<string, string>(), new Map<string, Buffer>()]
+  for await (const { header, body } of entriesOf(file)) {
+    const { name, type, size = 0, linkname } = header
+    if (type === 'symlink') links.set(name, posix.join(posix.dirname(name), linkname ?? ''))
+    if (type === 'file') sizes.set(name, size)
+    const bytes = size <= LIMITS.requestBytes ? await buffer(body) : undefined
+    if (bytes && /^\s*[[{]/.test(bytes.toString('latin1', 0, 64))) documents.set(name, bytes)
+  }
+  const [manifest] = JSON.parse(documents.get('manifest.json')?.toString() ?? '[]') as {
+    readonly Config: string
+    readonly Layers: readonly string[] | null
+  }[]
+  const config = documents.get(manifest?.Config ?? '')
+  const paths = (manifest?.Layers ?? []).map((path) => links.get(path) ?? path)
+  if (!config || paths.length !== diffIds.length || !paths.every((path) => sizes.has(path))) {
+    throw new CliError("the builder's engine does not export all layers of the image: `docker save` lacks some")
+  }
+  // Engines before version 25 do not name a layer's file by its digest, and never compress it, so its DiffID is its digest.
+  const Layers = paths.map((path, at) => ({
+    Digest: path.startsWith('blobs/sha256/') ? `sha256:${posix.basename(path)}` : diffIds[at]!,
+    Size: sizes.get(path)!,
+  }))
+  if (Layers.reduce((sum, { Size }) => sum + Size, 0) > LIMITS.builtImageBytes) {
+    throw new CliError(`the image is too large: the limit is ${LIMITS.builtImageBytes} bytes`)
+  }
+  return { file, head: { Config: config.toString('base64'), Layers }, paths }
+}
+
+/** @param common how many layers, counted from the lowest, are left out */
+export function uploadArchive({ file, head, paths }: SavedImage, common: number): Readable {
+  async function* files(): AsyncIterable<StreamedFile | TarFile> {
+    yield { name: UPLOAD_HEAD, data: Buffer.from(JSON.stringify(head)) }
+    const needed = new Set(head.Layers.slice(common).map(({ Digest }) => Digest))
+    for await (const { header, body } of entriesOf(file)) {
+      const layer = head.Layers[paths.indexOf(header.name)]
+      if (layer && needed.delete(layer.Digest)) yield { name: layer.Digest, sizeBytes: layer.Size, data: body }
+    }
+  }
+  // The fastest level compresses almost as well as the higher ones.
+  const zipped = createGzip({ level: 1 })
+  pipeline(tarStream(files(), 0), zipped).catch(() => {}) // the reader of `zipped` gets the error
+  return zipped
+}
+
+function entriesOf(file: string): AsyncIterable<StreamedEntry> {
+  return tarEntries(createReadStream(file))
 }

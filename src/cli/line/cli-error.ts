@@ -1,3 +1,5 @@
+import { ValueError } from '../../lib/go-text/strconv.ts'
+
 /** The exit code of a program that SIGPIPE has ended, as happens to docker when its output pipe is closed. */
 export const BROKEN_PIPE = 141
 
@@ -7,5 +9,15 @@ export class CliError extends Error {
   constructor(message: string, exitCode = 1) {
     super(message)
     this.exitCode = exitCode
+  }
+}
+
+/** @throws {CliError} with the message of a ValueError from `read` */
+export function orExplain<T>(read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof ValueError) throw new CliError(error.message)
+    throw error
   }
 }

@@ -1,9 +1,58 @@
-// Types of flags, flags that many commands share, and the class `Flags` with the values from one command line. Values
-// stay text after their type has checked them; a command that needs a number parses the text again.
+// The description of a flag, which the parser, the help pages and shell completion all read; the flags that many commands share; and the
+// class `Flags` with the values from one command line. Values stay text after their type has checked them; a command that needs a number
+// parses the text again.
 
+import type { Scope } from '../../api/settings/setting.ts'
 import { parseBool, parseFloat64, parseInt64, parseUint, ValueError } from '../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus, parseDuration } from '../../lib/go-text/units.ts'
-import type { Environment, Flag, FlagType } from './flag.ts'
+
+/** Environment variables of the caller. They are passed as an argument, so that a test can set them. */
+export type Environment = Readonly<Record<string, string | undefined>>
+
+export interface FlagType {
+  /** The word after the flag in help: "list", "duration"; empty for a switch. */
+  readonly name: string
+  /** A switch takes a value only in the form `--flag=value`. */
+  readonly isSwitch?: boolean
+  /**
+   * Checks a value and returns the text to keep, which may differ: `--env NAME` becomes NAME=VALUE here.
+   * @throws {ValueError}
+   */
+  readonly accept: (text: string, environment: Environment) => string
+}
+
+export interface Flag {
+  readonly name: string
+  /** One letter. */
+  readonly short?: string
+  readonly type: FlagType
+  readonly help: string
+  /** The default that help shows. It has no effect: a command applies its own defaults. */
+  readonly shownDefault?: string
+  /** The lowest API version of the daemon that supports the flag. */
+  readonly since?: string
+  /** What completion offers as values: fixed texts, the names of objects of this kind, or settings. */
+  readonly complete?: readonly string[] | ObjectKind | LabelChoice
+}
+
+/** The kinds of objects whose names completion can offer. For `release`, it offers stack names first, then that stack's release numbers. */
+export type ObjectKind =
+  | 'node'
+  | 'service'
+  | 'secret'
+  | 'config'
+  | 'network'
+  | 'context'
+  | 'user'
+  | 'channel'
+  | 'stack'
+  | 'release'
+
+/** Makes completion offer the `io.swarmctl.*` labels that are valid in `scope`: as `NAME=VALUE`, or only their names. */
+export interface LabelChoice {
+  readonly scope: Scope
+  readonly withValues: boolean
+}
 
 /** A type of flags whose values are valid if `parse` throws no error. */
 export function parsed(name: string, parse: (text: string) => unknown): FlagType {
@@ -97,6 +146,27 @@ export const filterFlag: Flag = {
   help: 'Filter output based on conditions provided',
 }
 export const quietFlag = (help: string): Flag => ({ name: 'quiet', short: 'q', type: switchType, help })
+
+/** The flags before the name of the command. They select the daemon, the connection to it, and the user whose rights apply. */
+export const globalFlags: readonly Flag[] = [
+  { name: 'as', type: textType, help: 'Act with the rights of this user (admins only)' },
+  { name: 'config', type: textType, help: 'Location of client config files', shownDefault: '"~/.docker"' },
+  {
+    name: 'context',
+    short: 'c',
+    type: textType,
+    help: 'Name of the context to use to connect to the daemon (overrides DOCKER_HOST env var and default context set with "docker context use")',
+    complete: 'context',
+  },
+  { name: 'debug', short: 'D', type: switchType, help: 'Enable debug mode' },
+  { name: 'host', short: 'H', type: listType, help: 'Daemon socket to connect to' },
+  { name: 'tls', type: switchType, help: 'Use TLS; implied by --tlsverify' },
+  { name: 'tlscacert', type: textType, help: 'Trust certs signed only by this CA', shownDefault: '"~/.docker/ca.pem"' },
+  { name: 'tlscert', type: textType, help: 'Path to TLS certificate file', shownDefault: '"~/.docker/cert.pem"' },
+  { name: 'tlskey', type: textType, help: 'Path to TLS key file', shownDefault: '"~/.docker/key.pem"' },
+  { name: 'tlsverify', type: switchType, help: 'Use TLS and verify the remote' },
+  { name: 'version', short: 'v', type: switchType, help: 'Print version information and quit' },
+]
 
 /** The values of the flags on one command line. Flags are found by their long names. */
 export class Flags {

@@ -2,11 +2,14 @@
 // the others are still printed.
 
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
+import { GoStruct, printTime, type Value } from '../../lib/go-text/template/value.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
-import { layoutJson } from './format/json.ts'
+import { encodeJson, layoutJson } from './format/json.ts'
 import { type CompiledFormat, compileFormat } from './format/render.ts'
 import { decodeStruct, encode, fromJson, type StructShape } from './shapes/shape.ts'
+import { capitalize } from './table.ts'
 
 export interface InspectOptions {
   readonly refs: readonly string[]
@@ -80,4 +83,32 @@ function assemble(format: string, parts: readonly string[]): string {
     return `${layoutJson(`[${parts.join(',')}]`, format === 'json' ? '' : '    ')}\n`
   }
   return parts.length === 0 ? '\n' : parts.join('')
+}
+
+/**
+ * `--format` for commands whose answer is one object and no list.
+ * @param typeName appears in the error messages of templates
+ */
+export function formatAnswer(typeName: string, answer: object, format: string, exitCode = 1): string {
+  const fields = new Map<string, Value>(Object.entries(answer).map(([key, value]) => [key, fromJson(value)]))
+  return formatValue(new GoStruct(typeName, fields, { encode: () => encodeJson(fields) }), format, exitCode)
+}
+
+/** @throws {CliError} with `exitCode` if the template is invalid */
+export function formatValue(value: Value, format: string, exitCode: number): string {
+  try {
+    return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`
+  } catch (error) {
+    if (!(error instanceof TemplateError)) throw error
+    throw new CliError(`template parsing error: ${error.message}`, exitCode)
+  }
+}
+
+export function sortedPairs(values: Readonly<Record<string, string>> | null | undefined): [string, string][] {
+  return Object.entries(values ?? {}).sort(([a], [b]) => compareText(a, b))
+}
+
+/** Formats a time as docker's pages do: Go's text in lower case ("2026-01-02 03:04:05.678 +0000 utc"). */
+export function goTimeText(time: string | undefined): string {
+  return capitalize(printTime(time ?? '0001-01-01T00:00:00Z'))
 }

@@ -9,7 +9,7 @@ import type { Readable } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
 import { argumentsOf, type PageAction } from '../../api/page/actions.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 import type { PageSocket } from './page-socket.ts'
 import { COMPOSE_FILE, requireSelfContained } from './self-contained.ts'
 

@@ -15,8 +15,7 @@ import { type Flags, parsed, switchType } from '../line/flags.ts'
 import { ActionRunner } from './action-runner.ts'
 import { Connection } from './connection.ts'
 import { openBrowser } from './open-browser.ts'
-import { bundledPage } from './page-files.ts'
-import { PageServer } from './page-server.ts'
+import { bundledPage, PageServer } from './page-server.ts'
 
 /** At exit: how long to wait for the shells to end (END_MS), and then for connections to close (LAST_MS). */
 const END_MS = 5_000

@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 
 export function redirectHtml(address: string): string {
   return `<!doctype html><html lang="en"><title>swarmctl</title><meta http-equiv="refresh" content="0;url=${address}"></html>\n`

@@ -3,8 +3,10 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { extname } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { gzipSync } from 'node:zlib'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { LIMITS } from '../../api/limits.ts'
 import { SOCKET } from '../../api/page/protocol.ts'
@@ -14,7 +16,6 @@ import { DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import { isOwnHost, isOwnOrigin, isSecret, readablePath } from './guards.ts'
 import { redirectHtml } from './open-browser.ts'
-import type { PageFile } from './page-files.ts'
 import { NOT_READABLE, problemText, type StreamSources, serveStream } from './serve-stream.ts'
 
 export interface PageServerOptions extends StreamSources {
@@ -144,4 +145,35 @@ function sendJson(response: ServerResponse, status: number, value: unknown): voi
 function refuse(socket: Duplex, status: number): void {
   const answer = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`
   socket.end(answer, () => socket.destroy())
+}
+
+declare const SWARMCTL_PAGE: string | undefined
+
+export interface PageFile {
+  readonly type: string
+  readonly text: string
+  readonly gzipped: Buffer
+}
+
+const TYPES: Readonly<Record<string, string>> = {
+  '.html': 'text/html; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.svg': 'image/svg+xml',
+}
+
+/** The files of the page. scripts/bundle.mjs puts them into the program. */
+export function bundledPage(): ReadonlyMap<string, PageFile> {
+  if (typeof SWARMCTL_PAGE !== 'string') throw new CliError('this build has no page: run dist/swarmctl.mjs')
+  return pageFiles(JSON.parse(SWARMCTL_PAGE) as Record<string, string>)
+}
+
+/** @param texts the contents of the files, by file name */
+export function pageFiles(texts: Readonly<Record<string, string>>): ReadonlyMap<string, PageFile> {
+  return new Map(
+    Object.entries(texts).map(([name, text]) => [
+      name,
+      { type: TYPES[extname(name)] ?? 'text/plain; charset=utf-8', text, gzipped: gzipSync(text) },
+    ]),
+  )
 }

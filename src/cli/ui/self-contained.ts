@@ -6,7 +6,7 @@ import type { ComposeModel } from '../compose/model.ts'
 import { field, isNull, type Node, place } from '../compose/node.ts'
 import { parseYaml } from '../compose/parse-yaml.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Environment } from '../line/flag.ts'
+import type { Environment } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 
 export const COMPOSE_FILE = 'compose.yml'

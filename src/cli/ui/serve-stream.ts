@@ -9,8 +9,7 @@ import { CliError } from '../line/cli-error.ts'
 import type { ActionRunner } from './action-runner.ts'
 import type { Connection } from './connection.ts'
 import { readablePath } from './guards.ts'
-import { parsePageRequest } from './page-request.ts'
-import { PageSocket } from './page-socket.ts'
+import { PageSocket, parsePageRequest } from './page-socket.ts'
 import { runTerminal } from './terminal.ts'
 
 export interface StreamSources {

@@ -6,8 +6,7 @@ import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { CliError } from '../line/cli-error.ts'
-import { parseSize } from './page-request.ts'
-import type { PageSocket } from './page-socket.ts'
+import { type PageSocket, parseSize } from './page-socket.ts'
 
 type TerminalRequest = Extract<PageRequest, { readonly kind: 'terminal' }>
 

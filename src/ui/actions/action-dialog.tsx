@@ -8,9 +8,8 @@ import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Warning } from '../parts/warning.tsx'
 import { actionTexts, type PlainAction } from './action-texts.ts'
-import { RunOutput } from './run-output.tsx'
+import { RunOutput, useRun } from './run-output.tsx'
 import { usePreview } from './use-preview.tsx'
-import { useRun } from './use-run.ts'
 
 export function ActionDialog({
   action: offered,

@@ -7,8 +7,7 @@ import { CHANGES_EXIT_CODE } from '../../api/stack-plan.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
-import { RunOutput } from './run-output.tsx'
-import { type Run, useRun } from './use-run.ts'
+import { type Run, RunOutput, useRun } from './run-output.tsx'
 
 export type Draft = PlanChoices & { readonly stack: string; readonly file: string }
 

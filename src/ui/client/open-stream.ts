@@ -7,7 +7,7 @@ import {
   type StreamStart,
   type TerminalSize,
 } from '../../api/page/protocol.ts'
-import { ENDED } from './get-json.ts'
+import { ENDED } from './use-json.ts'
 
 export interface Stream {
   /** Never rejects. It resolves as soon as the signal aborts. */

@@ -1,7 +1,11 @@
-// Numbers, times and names as the page writes them.
+// Numbers, names, audit records and releases as the page writes them. Times are shown in the user's time zone, also inside the API's texts.
 
+import { type AuditRecord, isRollback, shortPath } from '../../api/audit.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
+import type { ReleaseJson } from '../../api/releases/json.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { type Snapshot, shortName } from './snapshot.ts'
 
 const DURATION_PATH = /\.(Delay|Monitor|Window|Timeout|(Start)?Interval|(Start|StopGrace)Period)$/
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
@@ -43,4 +47,82 @@ export function spanText(spanMs: number): string {
 /** The image's name without its digest, which would fill a whole line. */
 export function imageText(image: string): string {
   return image.replace(/@sha256:[0-9a-f]+$/, '')
+}
+
+const TIME = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const
+const OF_TODAY = new Intl.DateTimeFormat('en', TIME)
+const OF_ANOTHER_DAY = new Intl.DateTimeFormat('en', { month: 'short', day: '2-digit', ...TIME })
+
+/** Includes the date, unless it is today. Empty for NaN. */
+export function momentText(atMs: number, nowMs: number): string {
+  if (Number.isNaN(atMs)) return ''
+  const isToday = new Date(atMs).toDateString() === new Date(nowMs).toDateString()
+  return (isToday ? OF_TODAY : OF_ANOTHER_DAY).format(atMs)
+}
+
+/** The first characters of an id, which are enough to tell the tasks of one service apart. */
+export function shortId(id: string): string {
+  return id.slice(0, 6)
+}
+
+/** A text of the API, with times and tasks' ids as the page writes them. */
+export function readable(text: string, nowMs: number): string {
+  return text
+    .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => momentText(parseTime(time), nowMs))
+    .replace(/(?<=\btask )[a-z0-9]{25}\b/g, shortId)
+}
+
+export function withNodeNames(text: string, { nodes }: Snapshot): string {
+  return text.replace(/\b[a-z0-9]{25}\b/g, (id) => nodes.get(id)?.Name ?? id)
+}
+
+export interface ChangeText {
+  readonly action: string
+  /** the changed fields, each with its new value if the record has it */
+  readonly fields: readonly string[]
+}
+
+export function changeText(record: AuditRecord, serviceName: string): ChangeText {
+  const { Objects, Program, Request, Release } = record
+  if (Program !== undefined) {
+    const task = Objects.find(({ Kind }) => Kind === 'task')
+    return { action: `exec ${Program} in ${task?.Name ?? serviceName}`, fields: [] }
+  }
+  const service = Objects.find(({ Kind, Name }) => Kind === 'service' && Name === serviceName)
+  const { Change, Planned, Fields = [], Values = {}, MoreFields } = service ?? {}
+  const fields = [
+    ...Object.entries(Values).map((entry) => entry.join('=')),
+    ...Fields.map(shortPath).filter((path) => !Object.hasOwn(Values, path)),
+    ...(MoreFields ? [`${MoreFields} more`] : []),
+  ]
+  if (Planned) return { action: `start release ${Objects[0]?.Name}`, fields }
+  const verb = Change === 'update' && isRollback(record) ? 'roll back' : (Change ?? Request)
+  return { action: Release ? `${verb} in release ${Release.Number}` : verb, fields }
+}
+
+type Summarised = Pick<ReleaseJson, 'Stack' | 'Cause' | 'Message' | 'Restores'> & {
+  readonly Steps: readonly Pick<ReleaseJson['Steps'][number], 'Action' | 'Service'>[]
+}
+
+export function summaryOf({ Stack, Cause, Message, Restores, Steps }: Summarised): string {
+  if (Message) return Message
+  const namesOf = (...actions: readonly string[]): string =>
+    Steps.filter(({ Action }) => actions.includes(Action))
+      .map(({ Service }) => shortName(Service, Stack))
+      .join(', ')
+  const [changed, removed] = [namesOf('create', 'update'), namesOf('remove')]
+  const done = (verb: string): string => {
+    if (removed === '') return `${verb} ${changed}`
+    return changed === '' ? `Removed ${removed}` : `${verb} ${changed}; removed ${removed}`
+  }
+  const texts: Readonly<Record<ReleaseJson['Cause'], string>> = {
+    deploy: done('Deployed'),
+    change: done('Changed'),
+    scale: done('Scaled'),
+    rollback: `Rolled back to release ${Restores}`,
+    restore: done('Restored'),
+    'take-back': `Taken back to release ${Restores}`,
+    found: 'The stack as it was before its first release',
+  }
+  return texts[Cause]
 }

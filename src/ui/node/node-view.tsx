@@ -2,23 +2,24 @@
 
 import type { VNode } from 'preact'
 import type { OverviewNode } from '../../api/observe/overview.ts'
-import type { UsageJson } from '../../api/observe/usage.ts'
+import type { DiskJson, MachineJson, UsageJson, UsageValues } from '../../api/observe/usage.ts'
 import type { WhyJson } from '../../api/why.ts'
-import { apiPath } from '../client/get-json.ts'
 import { useCluster } from '../client/use-cluster.ts'
-import { useJson } from '../client/use-json.ts'
+import { apiPath, useJson } from '../client/use-json.ts'
 import { columnsOf } from '../model/board.ts'
 import { brokenPathsOf, nodeCondition } from '../model/conditions.ts'
-import { OVERVIEW_LINK } from '../model/place.ts'
+import { linkTo, OVERVIEW_LINK } from '../model/place.ts'
+import { bytesText, coresText } from '../model/texts.ts'
 import { NodeAction, TaskTiles } from '../overview/node-board.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
+import { Meter } from '../parts/meter.tsx'
 import { PageHead } from '../parts/page-head.tsx'
 import { ProblemList } from '../parts/problem-list.tsx'
 import { USAGE_EVERY_MS } from '../parts/service-table.tsx'
+import { Table, useShowMore } from '../parts/table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { WhyCard } from '../service/why-card.tsx'
-import { DiskTable, Reservations } from './machine-parts.tsx'
 
 export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
   const { snapshot, status } = useCluster()
@@ -81,5 +82,70 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
         </Card>
       )}
     </>
+  )
+}
+
+interface ReservationsProps {
+  readonly node: OverviewNode
+  readonly machine: MachineJson
+  /** the resources in use on the node; undefined if the node does not answer */
+  readonly used: UsageValues | undefined
+}
+
+function Reservations({ node, machine: { Reserved, ReservedBy }, used }: ReservationsProps): VNode {
+  const [most, more] = useShowMore(ReservedBy.length, 10, 'service')
+  const total = (name: string, { Cores, MemoryBytes }: MachineJson['Reserved']): VNode => (
+    <tr>
+      <th scope="row">{name}</th>
+      <td>
+        <Meter used={Cores} limit={node.Cores} text={coresText} />
+      </td>
+      <td>
+        <Meter used={MemoryBytes} limit={node.MemoryBytes} text={bytesText} />
+      </td>
+    </tr>
+  )
+  return (
+    <>
+      <Table label="reservations" columns={['Share', 'CPU', 'Memory']}>
+        {used && total('Used by tasks', used)}
+        {total('Reserved', Reserved)}
+        {ReservedBy.slice(0, most).map(({ Name, Cores, MemoryBytes }) => (
+          <tr key={Name}>
+            <th scope="row">
+              <span class="muted">by</span> <a href={linkTo('service', Name)}>{Name}</a>
+            </th>
+            <td>{Cores > 0 ? coresText(Cores) : '–'}</td>
+            <td>{MemoryBytes > 0 ? bytesText(MemoryBytes) : '–'}</td>
+          </tr>
+        ))}
+      </Table>
+      {more}
+    </>
+  )
+}
+
+interface DiskTableProps {
+  readonly disks: readonly DiskJson[]
+  /** why the node has not answered */
+  readonly reason: string | undefined
+}
+
+function DiskTable({ disks, reason = 'its swarmd is too old' }: DiskTableProps): VNode {
+  if (disks.length === 0) return <p class="empty">The node does not tell: {reason}.</p>
+  return (
+    <Table label="disks" columns={['Folder', 'Used', 'Free']}>
+      {disks.map(({ Path, FreeBytes, SizeBytes }) => (
+        <tr key={Path}>
+          <th scope="row" class="mono">
+            {Path}
+          </th>
+          <td>
+            <Meter used={SizeBytes - FreeBytes} limit={SizeBytes} text={bytesText} />
+          </td>
+          <td>{bytesText(FreeBytes)}</td>
+        </tr>
+      ))}
+    </Table>
   )
 }

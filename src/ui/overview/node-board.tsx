@@ -18,7 +18,7 @@ import { Icon } from '../parts/icon.tsx'
 import { Meter } from '../parts/meter.tsx'
 import { moveFocus } from '../parts/move-focus.ts'
 import { USAGE_EVERY_MS } from '../parts/service-table.tsx'
-import { useShowMore } from '../parts/show-more.tsx'
+import { useShowMore } from '../parts/table.tsx'
 
 /** If a node has more tasks than this, tiles become squares without names, so that the whole cluster still fits on a screen. */
 const NAMED_TILES_MAX = 14

@@ -6,7 +6,7 @@ import { linkTo } from '../model/place.ts'
 import { Ago } from './ago.tsx'
 import { Command } from './command.tsx'
 import { Icon } from './icon.tsx'
-import { useShowMore } from './show-more.tsx'
+import { useShowMore } from './table.tsx'
 
 export function ProblemList({ problems }: { readonly problems: readonly ProblemJson[] }): VNode {
   const [most, more] = useShowMore(problems.length, 5, 'problem')

@@ -1,6 +1,8 @@
 // A table that scrolls sideways on a narrow screen.
 
 import type { ComponentChildren, VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import { countText } from '../../lib/text/count-text.ts'
 import { Icon } from './icon.tsx'
 
 interface TableProps {
@@ -36,4 +38,20 @@ export function Table({ label, columns, order, children }: TableProps): VNode {
       </table>
     </section>
   )
+}
+
+/**
+ * Long lists show only their first items, so that a large cluster renders as fast as a small one.
+ * @returns how many items to show, and the button for more; no button if all are shown
+ */
+export function useShowMore(total: number, first: number, noun: string): readonly [number, VNode | false] {
+  const [most, setMost] = useState(first)
+  const button = total > most && (
+    <p class="more">
+      <button type="button" onClick={() => setMost(most * 5)}>
+        Show {countText(Math.min(total, most * 5) - most, `more ${noun}`)}
+      </button>
+    </p>
+  )
+  return [most, button]
 }

@@ -8,7 +8,7 @@ import { clock } from '../client/clock.ts'
 import type { LogBuffer } from '../model/log-buffer.ts'
 import type { LogLine } from '../model/log-reader.ts'
 import { linePieces } from '../model/log-text.ts'
-import { momentText, shortId } from '../model/readable.ts'
+import { momentText, shortId } from '../model/texts.ts'
 
 interface LogLinesProps {
   readonly buffer: LogBuffer | undefined

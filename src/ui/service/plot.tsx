@@ -5,7 +5,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
 import { clock } from '../client/clock.ts'
 import { axisOf, type Chart, captionOf, chartText } from '../model/charts.ts'
-import { momentText } from '../model/readable.ts'
+import { momentText } from '../model/texts.ts'
 
 const HEIGHT = 150
 const TICK_MINUTES = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720]

@@ -5,7 +5,7 @@ import type { RouteJson } from '../../api/http/route-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { useJson } from '../client/use-json.ts'
 import { Card } from '../parts/card.tsx'
-import { RouteTable } from '../stack/route-table.tsx'
+import { RouteTable } from '../stack/stack-tables.tsx'
 
 const EVERY_MS = 10_000
 

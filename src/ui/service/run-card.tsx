@@ -3,15 +3,13 @@
 import type { VNode } from 'preact'
 import type { JobJson, RunJson } from '../../api/cron/json.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { apiPath } from '../client/get-json.ts'
-import { useJson } from '../client/use-json.ts'
+import { apiPath, useJson } from '../client/use-json.ts'
 import { runCondition } from '../model/conditions.ts'
 import { spanText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
-import { useShowMore } from '../parts/show-more.tsx'
-import { Table } from '../parts/table.tsx'
+import { Table, useShowMore } from '../parts/table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 
 const EVERY_MS = 10_000

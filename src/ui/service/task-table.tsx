@@ -10,14 +10,12 @@ import { countText } from '../../lib/text/count-text.ts'
 import { TerminalButton } from '../actions/action-button.tsx'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
-import { readable, shortId } from '../model/readable.ts'
 import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
 import { isOnLostNode, shortName } from '../model/snapshot.ts'
-import { imageText } from '../model/texts.ts'
+import { imageText, readable, shortId } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
-import { useShowMore } from '../parts/show-more.tsx'
-import { Table } from '../parts/table.tsx'
+import { Table, useShowMore } from '../parts/table.tsx'
 
 interface TaskTableProps {
   readonly service: OverviewService

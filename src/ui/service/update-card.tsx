@@ -10,15 +10,14 @@ import { countText } from '../../lib/text/count-text.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import type { Condition } from '../model/conditions.ts'
-import { readable, shortId } from '../model/readable.ts'
 import { type Slot, type UpdateStep, updateSteps } from '../model/slots.ts'
 import { shortName } from '../model/snapshot.ts'
-import { imageText } from '../model/texts.ts'
+import { imageText, readable, shortId } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { FieldChanges } from '../parts/field-changes.tsx'
-import { useShowMore } from '../parts/show-more.tsx'
+import { useShowMore } from '../parts/table.tsx'
 
 interface UpdateCardProps {
   readonly service: OverviewService

@@ -5,13 +5,16 @@ import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { clock } from '../client/clock.ts'
-import { readable } from '../model/readable.ts'
+import { useCluster } from '../client/use-cluster.ts'
+import type { Loaded } from '../client/use-json.ts'
+import { shortName } from '../model/snapshot.ts'
+import { readable, withNodeNames } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
-import { useShowMore } from '../parts/show-more.tsx'
-import { Table } from '../parts/table.tsx'
+import { Table, useShowMore } from '../parts/table.tsx'
+import { WhenLoaded } from '../parts/when-loaded.tsx'
 
 export function WhyCard({
   why: { Kind, Name, Now, Because, Waits, Placement },
@@ -65,5 +68,37 @@ function Candidates({ Candidates: nodes, Nodes }: WhyPlacementJson): VNode {
       </Table>
       {more || (Nodes > nodes.length && <p class="empty">And {countText(Nodes - nodes.length, 'more node')}.</p>)}
     </div>
+  )
+}
+
+/** What users and the managers have done with a service, the newest first. */
+export function HistoryCard({ why, stack }: { readonly why: Loaded<WhyJson>; readonly stack: string }): VNode {
+  const { snapshot } = useCluster()
+  const [most, more] = useShowMore(why.value?.History.length ?? 0, 6, 'event')
+  const command = why.value && (
+    <Command line={shellText(['swarmctl', 'why', '--type', 'service', '-n', '100', why.value.Name])} />
+  )
+  return (
+    <Card title="History" tools={command}>
+      <WhenLoaded loaded={why}>
+        {({ History }) => (
+          <Table label="events" columns={['When', 'By', 'Task', 'What']}>
+            {History.toReversed()
+              .slice(0, most)
+              .map(({ Time, By, Task, What }, index) => (
+                <tr key={index}>
+                  <td class="muted">
+                    <Ago time={Time} />
+                  </td>
+                  <td>{By}</td>
+                  <td>{shortName(Task, stack)}</td>
+                  <td class="prose">{readable(withNodeNames(What, snapshot), clock.wallMs())}</td>
+                </tr>
+              ))}
+          </Table>
+        )}
+      </WhenLoaded>
+      {more}
+    </Card>
   )
 }

@@ -1,7 +1,7 @@
 // The navigation: overview, stacks and services, each with its state. On a phone it folds into a menu.
 
 import type { VNode } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { useCluster } from '../client/use-cluster.ts'
@@ -10,7 +10,6 @@ import { linkTo, OVERVIEW_LINK, type Place } from '../model/place.ts'
 import { serviceNamed, servicesOf, shortName, stackNames } from '../model/snapshot.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
 import { JumpButton } from './jump.tsx'
-import { ThemeButton } from './theme-button.tsx'
 
 interface SidebarProps {
   readonly place: Place
@@ -129,5 +128,25 @@ function Link({ link, name, icon, tone }: LinkProps): VNode {
         </span>
       )}
     </a>
+  )
+}
+
+const THEME_KEY = 'theme'
+
+/** Switches between light and dark. Without a choice, the page follows the system. */
+function ThemeButton(): VNode {
+  const [theme, setTheme] = useState(() => sessionStorage.getItem(THEME_KEY) ?? '')
+  useLayoutEffect(() => {
+    document.documentElement.style.colorScheme = theme
+    sessionStorage.setItem(THEME_KEY, theme)
+  }, [theme])
+  const toggle = (): void => {
+    const isDark = theme === '' ? matchMedia('(prefers-color-scheme: dark)').matches : theme === 'dark'
+    setTheme(isDark ? 'light' : 'dark')
+  }
+  return (
+    <button type="button" class="plain" aria-label="Switch between light and dark" onClick={toggle}>
+      <Icon name="theme" />
+    </button>
   )
 }

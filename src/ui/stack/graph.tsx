@@ -11,7 +11,7 @@ import { linkTo } from '../model/place.ts'
 import { shortName } from '../model/snapshot.ts'
 import { type Box, stackGraph } from '../model/stack-graph.ts'
 import { Icon } from '../parts/icon.tsx'
-import { useShowMore } from '../parts/show-more.tsx'
+import { useShowMore } from '../parts/table.tsx'
 
 interface GraphProps {
   readonly stack: string

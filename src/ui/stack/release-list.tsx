@@ -5,11 +5,11 @@ import { useState } from 'preact/hooks'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import { ActionButton } from '../actions/action-button.tsx'
 import type { Condition, Tone } from '../model/conditions.ts'
-import { summaryOf } from '../model/release-text.ts'
 import { shortName } from '../model/snapshot.ts'
+import { summaryOf } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
-import { ReleaseChanges } from '../parts/release-changes.tsx'
+import { ReleaseChanges } from '../parts/field-changes.tsx'
 
 const TONES: Readonly<Record<ReleaseJson['State'], Tone>> = {
   running: 'busy',

@@ -7,7 +7,7 @@ import { cut, parseUint } from '../../../lib/go-text/strconv.ts'
 import type { Command, Context } from '../../command.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { CliError, orExplain } from '../../line/cli-error.ts'
 import {
   type Flags,
   filterFlag,
@@ -18,7 +18,6 @@ import {
   switchType,
   textType,
 } from '../../line/flags.ts'
-import { orExplain } from '../../line/or-explain.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'

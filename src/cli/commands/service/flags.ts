@@ -1,11 +1,12 @@
 // Every flag of `service create` and `service update`.
 
-import type { Flag, FlagType } from '../../line/flag.ts'
 import {
   bytesType,
   cpusType,
   durationType,
   environmentType,
+  type Flag,
+  type FlagType,
   floatType,
   intType,
   labelType,

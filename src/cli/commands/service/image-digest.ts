@@ -13,9 +13,8 @@ import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
 import type { Context } from '../../command.ts'
 import type { Distribution } from '../../docker/ask-registry.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
 import { withDefaultTag, withDigest } from '../../docker/reference.ts'
-import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
 
 export interface ImageOptions {

@@ -8,7 +8,7 @@ import { printFloat } from '../../../lib/go-text/template/value.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
-import { sortedPairs } from '../../output/pretty.ts'
+import { sortedPairs } from '../../output/inspect.ts'
 
 /** `networkNames` maps network ids to names. Networks that are not in this map are not shown. */
 export function prettyService(service: ServiceJson, networkNames: ReadonlyMap<string, string>, nowMs: number): string {

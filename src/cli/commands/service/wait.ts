@@ -10,7 +10,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { explainedFailure } from '../wait-failure.ts'
+import { explainedFailure } from '../last-lines.ts'
 
 const POLL_MS = 200
 /** Only this many characters of a reason are compared, because a task's progress line may show the same reason truncated. */

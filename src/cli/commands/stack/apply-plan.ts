@@ -15,10 +15,8 @@ import {
   serviceLine,
   warnOfService,
 } from './planned-services.ts'
-import type { Removal } from './remove-objects.ts'
-import { removeEach, tryToRemove } from './remove-objects.ts'
-import type { Deployed } from './service-wait.ts'
-import { plannedFilters } from './stack-objects.ts'
+import { plannedFilters, type Removal, removeEach, tryToRemove } from './stack-objects.ts'
+import type { Deployed } from './wait.ts'
 
 export interface ApplyPlanOptions extends ServiceOptions {
   /** If a step is refused, the objects that earlier steps have created are removed. */

@@ -7,8 +7,7 @@ import type { ComposeModel } from '../../compose/model.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import type { BuiltStack } from '../../images/build-stack.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Flag } from '../../line/flag.ts'
-import { type Flags, switchType } from '../../line/flags.ts'
+import { type Flag, type Flags, switchType } from '../../line/flags.ts'
 import { readCompose } from './compose-input.ts'
 
 export const buildFlag: Flag = {

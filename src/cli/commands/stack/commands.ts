@@ -2,19 +2,25 @@
 
 import type { Command } from '../../command.ts'
 import { writeConfig } from '../../compose/write-config.ts'
-import type { Flag } from '../../line/flag.ts'
-import { filterFlag, formatFlag, quietFlag, switchType, textType } from '../../line/flags.ts'
+import {
+  type Flag,
+  filterFlag,
+  formatFlag,
+  inspectFormatFlag,
+  quietFlag,
+  switchType,
+  textType,
+} from '../../line/flags.ts'
 import { openFlags } from '../backup-file.ts'
 import { buildFlag } from './builds.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
 import { deployStack, showPlan } from './deploy.ts'
 import { exceptionCommands } from './exceptions.ts'
 import { listStackServices, listStacks, listStackTasks } from './listings.ts'
-import { releaseCommands } from './release/commands.ts'
+import { diffReleases, inspectRelease, listHistory, rollBackStack } from './release/history.ts'
 import { detachFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
 import { removeStacks } from './remove.ts'
 import { restoreStack } from './restore.ts'
-import { watchCommand } from './watch.ts'
 
 const keepScaleFlag: Flag = {
   name: 'keep-scale',
@@ -49,6 +55,54 @@ const registryAuthFlag: Flag = {
   type: switchType,
   help: 'Send registry authentication details to Swarm agents',
 }
+
+const releaseCommands: readonly Command[] = [
+  {
+    name: 'diff',
+    usage: '[OPTIONS] STACK [FROM [TO]]',
+    summary: 'Show how two releases of a stack differ',
+    examples: `  swarmctl stack diff shop          # what the newest release has changed
+  swarmctl stack diff shop 11       # from release 11 to the newest
+  swarmctl stack diff shop 11 12    # 2: they differ`,
+    flags: [quietFlag('Print nothing: the exit code says whether they differ')],
+    operands: { min: 1, max: 3 },
+    completeOperand: 'release',
+    run: diffReleases,
+  },
+  {
+    name: 'history',
+    usage: '[OPTIONS] STACK',
+    summary: 'List the releases of a stack',
+    examples: `  swarmctl stack history shop
+  swarmctl stack history --format '{{.Number}} {{.State}} {{.Reason}}' shop`,
+    flags: [formatFlag, quietFlag('Only display numbers')],
+    operands: { min: 1, max: 1 },
+    completeOperand: 'stack',
+    run: listHistory,
+  },
+  {
+    name: 'inspect',
+    usage: '[OPTIONS] STACK [RELEASE...]',
+    summary: 'Display detailed information on releases of a stack, by default the newest',
+    examples: `  swarmctl stack inspect shop 12
+  swarmctl stack inspect --format '{{.State}}' shop`,
+    flags: [inspectFormatFlag, { name: 'specs', type: switchType, help: 'Include the whole spec of each service' }],
+    operands: { min: 1, max: undefined },
+    completeOperand: 'release',
+    run: inspectRelease,
+  },
+  {
+    name: 'rollback',
+    usage: '[OPTIONS] STACK [RELEASE]',
+    summary: 'Return all services of a stack to an earlier release',
+    examples: `  swarmctl stack rollback shop       # to the good release before
+  swarmctl stack rollback shop 12`,
+    flags: [detachFlag, messageFlag, quietFlag('Suppress progress output'), timeoutFlag],
+    operands: { min: 1, max: 2 },
+    completeOperand: 'release',
+    run: rollBackStack,
+  },
+]
 
 export const stackCommands: readonly Command[] = [
   ...exceptionCommands,
@@ -209,3 +263,28 @@ export const stackCommands: readonly Command[] = [
   },
   watchCommand([keepScaleFlag, resolveImageFlag, timeoutFlag, registryAuthFlag]),
 ]
+
+/**
+ * `swarmctl stack watch`. Its code in src/cli/commands/stack/watch/ is loaded only when it runs.
+ * @param deployFlags those flags of `stack deploy` that apply to each deployment
+ */
+function watchCommand(deployFlags: readonly Flag[]): Command {
+  return {
+    name: 'watch',
+    usage: '[OPTIONS] STACK [SERVICE...]',
+    summary: 'Deploy a stack, then bring changed files to its tasks and show its logs',
+    examples: `  swarmctl stack watch -c compose.yml shop
+  swarmctl stack watch -c compose.yml --no-up shop web    # web already runs`,
+    flags: [
+      ...composeFlags.map((flag) =>
+        flag.name === 'compose-file' ? { ...flag, help: 'Path to a Compose file' } : flag,
+      ),
+      { name: 'no-up', type: switchType, help: 'Do not build and deploy before the first change' },
+      quietFlag('Suppress the progress of builds and deployments'),
+      ...deployFlags,
+    ],
+    operands: { min: 1, max: undefined },
+    completeOperand: 'stack',
+    run: async (...given) => (await import('./watch/watch-stack.ts')).watchStack(...given),
+  }
+}

@@ -9,8 +9,7 @@ import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { ConnectionError } from '../../docker/connection-error.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { DesiredStack } from './desired-stack.ts'
-import type { Removal } from './remove-objects.ts'
-import { tryToRemove } from './remove-objects.ts'
+import { type Removal, tryToRemove } from './stack-objects.ts'
 
 const UNUSED_ATTEMPTS = 50
 const UNUSED_POLL_MS = 200

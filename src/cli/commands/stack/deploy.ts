@@ -6,12 +6,10 @@ import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
+import { releaseSetting } from '../../compose/compose-keys.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
-import { releaseSetting } from '../../compose/release-settings.ts'
-import type { ApiClient } from '../../docker/client.ts'
-import { orUndefined } from '../../docker/client.ts'
-import { restrictedRole } from '../../docker/restricted-role.ts'
+import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -23,6 +21,7 @@ import {
   desiredStack,
   type ImageChoice,
   pinImages,
+  renameWarnings,
   skippedJobWarnings,
   wantedStack,
 } from './desired-stack.ts'
@@ -30,10 +29,8 @@ import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
-import { deployRelease, type ReleaseChoice } from './release/deploy-release.ts'
+import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
 import { releaseFlags } from './release/release-flags.ts'
-import { releasesFor } from './release/releases-for.ts'
-import { renameWarnings } from './renamed-writers.ts'
 import { checkStackName, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 

@@ -2,22 +2,27 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
+import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { ServiceJson } from '../../../api/docker-json.ts'
-import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
+import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
+import { isStepJobName } from '../../../api/hooks/step-job.ts'
+import { hasCredentials } from '../../../api/registry-login.ts'
+import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
+import { registryOfImage } from '../../../api/validation/image-reference.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
 import type { Context } from '../../command.ts'
+import { releaseSetting } from '../../compose/compose-keys.ts'
 import { convertConfigs, convertNetworks, convertSecrets, type StackNetworks } from '../../compose/convert-objects.ts'
 import { convertService } from '../../compose/convert-service.ts'
 import { awaited } from '../../compose/dependencies.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
-import { releaseSetting } from '../../compose/release-settings.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { resolveImage } from '../service/image-digest.ts'
-import { pinStepImages } from './step-images.ts'
+import { type ImageOptions, resolveImage } from '../service/image-digest.ts'
 
 export interface DesiredStack {
   readonly networks: StackNetworks
@@ -90,6 +95,23 @@ export function skippedJobWarnings({ services }: ComposeModel, only: readonly st
   )
 }
 
+/** Warns if a service was renamed in its file: without --prune, the old service keeps running, and both write to the same volumes. */
+export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
+  const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
+  const surplus = current.filter(({ Name = '' }) => !isStepJobName(Name) && !wanted.some((spec) => spec.Name === Name))
+  return surplus.flatMap((old) =>
+    added.flatMap((next) =>
+      writtenVolumes(next)
+        .filter((name) => writtenVolumes(old).includes(name))
+        .slice(0, 1)
+        .map(
+          (name) =>
+            `${old.Name} is no longer in the file but stays, so it shares the volume ${name} with ${next.Name}. Two writers damage most databases: --prune removes ${old.Name} first`,
+        ),
+    ),
+  )
+}
+
 export interface ImageChoice {
   readonly resolve: 'always' | 'changed' | 'never'
   readonly sendAuth: boolean
@@ -123,6 +145,45 @@ export async function pinImages(
     services.push({ ...service, Spec: steps.spec, KeepImage: !query })
   }
   return { desired: { ...desired, services }, warnings }
+}
+
+interface StepImageOptions extends Omit<ImageOptions, 'query' | 'registryAuth'> {
+  readonly resolve: 'always' | 'changed' | 'never'
+  readonly sendAuth: boolean
+}
+
+/**
+ * Returns the spec with a digest for each step's image. If the registry is not asked or does not answer, a step keeps its deployed digest,
+ * so that deploying an unchanged Compose file does not run the step again.
+ */
+async function pinStepImages(
+  context: Context,
+  client: ApiClient,
+  spec: ServiceSpec,
+  { resolve, sendAuth, deployed: current, ...shared }: StepImageOptions,
+): Promise<{ readonly spec: ServiceSpec; readonly warning: string }> {
+  const { Labels: labels = {}, TaskTemplate: task } = spec
+  const images = new Set(preStartSteps(labels).flatMap(({ image }) => image ?? []))
+  if (images.size === 0) return { spec, warning: '' }
+  const deployed = preStartSteps(current?.Labels).flatMap(({ image }) => image ?? [])
+  const pinned = new Map<string | undefined, string>()
+  let warning = ''
+  for (const image of images) {
+    const kept = deployed.find((one) => [one, one.split('@')[0]].includes(withDefaultTag(image)))
+    const query = resolve === 'always' || (resolve === 'changed' && kept === undefined)
+    const login = sendAuth ? await registryAuth(context, image) : ''
+    const specOf = (Image: string): ServiceSpec => ({ Labels: labels, TaskTemplate: { ContainerSpec: { Image } } })
+    const options = { ...shared, query, registryAuth: login, deployed: kept === undefined ? undefined : specOf(kept) }
+    const found = await resolveImage(context, client, specOf(query ? image : (kept ?? image)), options)
+    pinned.set(image, found.spec.TaskTemplate?.ContainerSpec?.Image ?? image)
+    warning += found.warning ?? ''
+    if (hasCredentials(login) && registryOfImage(image) !== registryOfImage(task?.ContainerSpec?.Image ?? ''))
+      warning += `image ${image} of a pre_start step is pulled without a login:\nthe nodes get only the login for the registry of the service's image.\n`
+  }
+  const steps = (JSON.parse(labels[PRE_START_LABEL]!) as readonly PreStartJson[]).map((step) =>
+    pinned.has(step.image) ? { ...step, image: pinned.get(step.image) } : step,
+  )
+  return { spec: { ...spec, Labels: { ...labels, [PRE_START_LABEL]: JSON.stringify(steps) } }, warning }
 }
 
 /** The X-Registry-Auth header for the service's image. */

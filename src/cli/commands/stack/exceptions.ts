@@ -3,8 +3,7 @@
 import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/rbac/exceptions-json.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import type { Command, Context } from '../../command.ts'
-import type { Flag } from '../../line/flag.ts'
-import { type Flags, formatFlag, listType } from '../../line/flags.ts'
+import { type Flag, type Flags, formatFlag, listType } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'
 import { checkStackName } from './stack-objects.ts'
 

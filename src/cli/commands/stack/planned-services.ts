@@ -8,7 +8,7 @@ import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { authOf, type DesiredStack } from './desired-stack.ts'
-import type { Removal } from './remove-objects.ts'
+import type { Removal } from './stack-objects.ts'
 
 export interface PlannedService {
   readonly action: PlannedAction

@@ -8,22 +8,23 @@ import { compareText } from '../../../lib/text/compare-text.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
 import type { Context } from '../../command.ts'
-import type { ApiClient } from '../../docker/client.ts'
-import { restrictedRole } from '../../docker/restricted-role.ts'
+import { type ApiClient, restrictedRole } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { StackReleases } from './release/stack-releases.ts'
-import type { Removal } from './remove-objects.ts'
-import { removeEach, report, tryToRemove } from './remove-objects.ts'
 import {
   checkStackName,
   plannedFilters,
+  type Removal,
+  removeEach,
+  report,
   stackConfigs,
   stackNetworks,
   stackSecrets,
   stackServices,
+  tryToRemove,
 } from './stack-objects.ts'
 
 const POLL_MS = 200

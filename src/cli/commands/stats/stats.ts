@@ -7,13 +7,12 @@ import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Command, Context } from '../../command.ts'
-import { reference } from '../../docker/node-names.ts'
-import { isUnknownOpenRoute } from '../../docker/unknown-route.ts'
+import { isUnknownOpenRoute } from '../../docker/client.ts'
+import { reference } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, parsed, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { highest } from './sparkline.ts'
-import { usageTable } from './usage-table.ts'
+import { highest, usageTable } from './usage-table.ts'
 
 const ORDERS = ['name', 'cpu', 'memory', 'net'] as const
 type Order = (typeof ORDERS)[number]

@@ -5,7 +5,6 @@ import { bytesSize } from '../../../lib/go-text/units.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { renderListing, row } from '../../output/listing.ts'
 import { fromJson } from '../../output/shapes/shape.ts'
-import { highest, sparkline } from './sparkline.ts'
 
 const HEADERS = {
   ID: 'ID',
@@ -118,4 +117,28 @@ function rate(bytesPerSecond: number): string {
     DECIMAL_UNITS.findLastIndex((_, power) => rounded >= 1000 ** power),
   )
   return `${rounded / 1000 ** unit}${DECIMAL_UNITS[unit]}/s`
+}
+
+const BARS = '▁▂▃▄▅▆▇█'
+/** Marks a missing value. A blank would look like the end of the column. */
+const GAP = '·'
+
+/**
+ * A plot in one line of text. Each character shows the highest of its values, so that no peak is lost.
+ * The scale runs from 0 to the highest value.
+ * @param leastTop minimum for the top of the scale, so that the noise of an idle task stays small
+ */
+function sparkline(values: readonly (number | null)[], width: number, leastTop: number): string {
+  const top = Math.max(leastTop, highest(values) ?? 0)
+  const count = Math.min(width, values.length)
+  const edge = (at: number): number => Math.floor((at * values.length) / count)
+  return Array.from({ length: count }, (_, at) => {
+    const value = highest(values.slice(edge(at), edge(at + 1)))
+    return value === undefined ? GAP : BARS[Math.round((value / top) * (BARS.length - 1))]
+  }).join('')
+}
+
+export function highest(values: readonly (number | null)[]): number | undefined {
+  const known = values.filter((value) => value !== null)
+  return known.length > 0 ? Math.max(...known) : undefined
 }

@@ -1,13 +1,18 @@
 // `swarmctl status` shows what is wrong now and what to do about it. It exits with 1 if anything is wrong.
 
-import type { StatusJson } from '../../../api/observe/problems.ts'
+import type { ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { humanDuration } from '../../../lib/go-text/units.ts'
+import { countText } from '../../../lib/text/count-text.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import type { Command, Context } from '../../command.ts'
+import { type ApiClient, DaemonError, isDockerEngine, isUnknownRoute } from '../../docker/client.ts'
+import { readAll } from '../../docker/daemon-link.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { formatAnswer } from '../../output/format-answer.ts'
-import { readStatus } from './read-status.ts'
-import { statusText } from './status-text.ts'
+import { formatAnswer } from '../../output/inspect.ts'
 
 async function run(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
   const status = await readStatus(context, stacks)
@@ -19,6 +24,98 @@ function output(status: StatusJson, flags: Flags, nowMs: number): string {
   if (flags.text('format') !== '') return formatAnswer('swarmctl.status', status, flags.text('format'))
   if (flags.on('quiet')) return status.Problems.map(({ Key }) => `${Key}\n`).join('')
   return statusText(status, nowMs, flags.on('all') ? 'all' : 'folded')
+}
+
+/** After this time, a note says that the daemon does not answer. A working manager answers sooner, even without a leader. */
+const SILENCE_NOTE_MS = 12_000
+
+/** Asks the daemon for the status. If the daemon cannot answer, that is itself the problem to report, so the error explains why. */
+async function readStatus(context: Context, stacks: readonly string[]): Promise<StatusJson> {
+  const client = await context.client()
+  const note = context.clock.setTimer(SILENCE_NOTE_MS, () =>
+    context.stderr.write('The daemon does not answer: it may be frozen or cut off. Try another manager. Waiting...\n'),
+  )
+  try {
+    const query = { stacks: stacks.length > 0 ? stacks.join(',') : undefined }
+    return await client.json<StatusJson>('GET', '/swarmd/status', { query })
+  } catch (error) {
+    throw error instanceof DaemonError ? await explained(client, error) : error
+  } finally {
+    note.cancel()
+  }
+}
+
+async function explained(client: ApiClient, error: DaemonError): Promise<CliError> {
+  const ping = await client.stream('GET', '/_ping').catch(() => undefined)
+  if (!ping) return error
+  await readAll(ping)
+  if (isDockerEngine(String(ping.headers.server)))
+    return new CliError(`the daemon is a Docker Engine, and status needs swarmd: select a manager with -H or --context`)
+  if (ping.headers.swarm === 'active/worker') return await onWorker(client)
+  if (isUnknownRoute(error))
+    return new CliError(
+      `this swarmd is too old for status: upgrade it, or use "${PROGRAM} service ls" and "${PROGRAM} node ls"`,
+    )
+  return error
+}
+
+async function onWorker(client: ApiClient): Promise<CliError> {
+  type Info = { readonly Swarm?: { readonly RemoteManagers?: readonly { readonly Addr?: string }[] | null } }
+  const info = await client.json<Info>('GET', '/info').catch((): Info => ({}))
+  const addresses = (info.Swarm?.RemoteManagers ?? []).map(({ Addr = '' }) => printable(Addr.replace(/:\d+$/, '')))
+  const managers = addresses.length > 0 ? ` (${addresses.join(', ')})` : ''
+  return new CliError(
+    `this node is a worker, and only managers know the status: run the command on one${managers}, or use "${PROGRAM} -H ssh://MANAGER status"`,
+  )
+}
+
+const IN_FULL = 4
+const NAMES_IN_A_FOLD = 3
+const INDENT = ' '.repeat(10)
+
+/** Formats the status as text: the totals, then each problem with its cause and its remedy. A long list is shortened to fit one screen. */
+function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded'): string {
+  const { Problems } = status
+  const groups = [...groupBy(Problems, ({ Severity, Kind }) => `${Severity} ${Kind}`).values()]
+  const shown = new Set(extent === 'all' ? Problems : firstOfEach(groups))
+  const folds = groups.flatMap((group) => fold(group.filter((problem) => !shown.has(problem))))
+  const paragraphs = [
+    ...Problems.filter((problem) => shown.has(problem)).map((problem) => inFull(problem, nowMs)),
+    ...(folds.length > 0 ? [[...folds, `${INDENT}"${PROGRAM} status --all" shows them all.`]] : []),
+    [verdict(status)],
+  ]
+  return `${paragraphs.map((lines) => lines.map(printable).join('\n')).join('\n\n')}\n`
+}
+
+/** Picks problems round-robin by kind, so that many problems of one kind do not hide the other kinds. */
+function firstOfEach(groups: readonly (readonly ProblemJson[])[]): readonly ProblemJson[] {
+  const turns = Array.from({ length: IN_FULL }, (_, turn) => groups.flatMap((group) => group[turn] ?? []))
+  return turns.flat().slice(0, IN_FULL)
+}
+
+function inFull({ Severity, Summary, Since, Cause, Advice, Command }: ProblemJson, nowMs: number): readonly string[] {
+  const age = Since === '' ? '' : ` (${humanDuration(Math.max(nowMs - parseTime(Since), 0)).toLowerCase()})`
+  const details = [Cause, Advice, Command && `$ ${Command}`].filter((line) => line !== '')
+  return [`${label(Severity)}${Summary}${age}`, ...details.map((line) => `${INDENT}${line}`)]
+}
+
+function fold(problems: readonly ProblemJson[]): readonly string[] {
+  const [first] = problems
+  if (!first) return []
+  if (problems.length === 1) return [`${label(first.Severity)}${first.Summary}`]
+  const names = problems.slice(0, NAMES_IN_A_FOLD).map(({ Object: { Name } }) => Name)
+  const rest = problems.length > names.length ? ', ...' : ''
+  return [`${label(first.Severity)}${problems.length} more, ${first.Kind}: ${names.join(', ')}${rest}`]
+}
+
+function label(severity: string): string {
+  return severity.toUpperCase().padEnd(INDENT.length)
+}
+
+function verdict({ Problems, Nodes, Services, Tasks }: StatusJson): string {
+  const count = Problems.length > 0 ? countText(Problems.length, 'problem') : 'No problems'
+  if (Problems.some(({ Kind }) => Kind === 'no-leader')) return `${count}. All else is unknown until there is a leader.`
+  return `${count}. Nodes ready: ${Nodes.Ready}/${Nodes.Total}, services whole: ${Services.Whole}/${Services.Total}, tasks running: ${Tasks.Running}/${Tasks.Desired}.`
 }
 
 export const statusCommand: Command = {

@@ -12,8 +12,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { caFlags, changedCaConfig, pemFileType, readPem } from './flags.ts'
-import { updateSwarm } from './update-swarm.ts'
+import { caFlags, changedCaConfig, pemFileType, readPem, updateSwarm } from './flags.ts'
 
 /** How long the command waits without progress if a node is down. The rotation cannot end until that node returns or is removed. */
 const DOWN_TIMEOUT_MS = 60_000

@@ -3,10 +3,9 @@
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { hiddenLine } from '../../hidden-line.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Flag } from '../../line/flag.ts'
 import {
+  type Flag,
   type Flags,
   listType,
   positiveDurationType,
@@ -17,10 +16,12 @@ import {
   uintType,
 } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { hiddenLine } from '../../prompts.ts'
 import { openBackup, openFlags } from '../backup-file.ts'
-import { warnAboutLabels } from '../label-warnings.ts'
+import { warnOfRestoredUsers } from '../rbac-shared.ts'
 import { retire } from '../retirement-wait.ts'
-import { backupCommand } from './backup.ts'
+import { warnAboutLabels } from '../shared.ts'
+import { backupCommand, snapshotsCommand } from './backup.ts'
 import { caCommand } from './ca.ts'
 import {
   addressPoolType,
@@ -30,11 +31,9 @@ import {
   listenAddressType,
   parseListenAddress,
   specFlags,
+  updateSwarm,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
-import { warnOfRestoredUsers } from './restored-users.ts'
-import { snapshotsCommand } from './snapshots.ts'
-import { updateSwarm } from './update-swarm.ts'
 
 /** In nanoseconds, like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9

@@ -1,16 +1,19 @@
 // The flags of `swarm init`, `update` and `ca`, and the functions that apply them to the cluster's spec.
 
 import { isIP } from 'node:net'
+import type { SwarmJson } from '../../../api/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import type { ExternalCa, SwarmSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { cut, ValueError } from '../../../lib/go-text/strconv.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Flag, FlagType } from '../../line/flag.ts'
 import {
   durationType,
+  type Flag,
   type Flags,
+  type FlagType,
   intType,
   keyValues,
   labelType,
@@ -224,4 +227,27 @@ export function changedCaConfig(
       ? { ExternalCAs: externals.map((ca) => (ca.CACert || !trustRoot ? ca : { ...ca, CACert: trustRoot })) }
       : {}),
   }
+}
+
+/**
+ * Changes the cluster's spec. `rotate` says which tokens or keys to replace: rotateWorkerToken, rotateManagerToken, rotateManagerUnlockKey.
+ */
+export async function updateSwarm(
+  client: ApiClient,
+  change: (swarm: SwarmJson) => SwarmJson['Spec'],
+  rotate: Readonly<Record<string, boolean>> = {},
+): Promise<{ readonly before: SwarmJson['Spec']; readonly after: SwarmJson['Spec'] }> {
+  const swarm = await client.json<SwarmJson>('GET', '/swarm')
+  const after = change(swarm)
+  await client.text('POST', '/swarm/update', {
+    query: {
+      version: String(swarm.Version?.Index ?? 0),
+      rotateWorkerToken: false,
+      rotateManagerToken: false,
+      rotateManagerUnlockKey: false,
+      ...rotate,
+    },
+    body: after,
+  })
+  return { before: swarm.Spec, after }
 }

@@ -1,7 +1,9 @@
 // Waits for a stored release and prints its result. The command succeeds only if exactly this release becomes live.
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
+import { preStartSteps } from '../../../../api/hooks/pre-start.ts'
 import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
+import { SCHEDULE } from '../../../../api/settings/schedules.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import { shortMessage } from '../../../../lib/text/short-message.ts'
@@ -11,7 +13,6 @@ import { PROGRAM } from '../../../line/program.ts'
 import { lastLines } from '../../last-lines.ts'
 import { plannedFilters, stackServices } from '../stack-objects.ts'
 import { backgroundText, lateLines, waitForServices } from '../wait.ts'
-import { migrationNote } from './migration-note.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
 import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
@@ -153,4 +154,37 @@ async function failureText(context: Context, { release, open }: Watched, timeout
     ...(held.length > 0 && State === 'failed' ? [`Held back, and unchanged: ${held.join(', ')}`] : []),
     `${titleOf(release)} ${end}${reason}`,
   ].join('\n')
+}
+
+const NOTE = 'A migration is not undone'
+
+/**
+ * Warns that a rollback restores specs but not data, if the release that it undoes may have migrated a database. Returns the warning for
+ * the manual or automatic rollback `back`. Empty if no job and no hook has run since the restored release.
+ */
+export async function migrationNote(releases: StackReleases, back: ReleaseJson): Promise<readonly string[]> {
+  const names = new Set<string>()
+  try {
+    for (const { Number: number, Cause } of await releases.list()) {
+      const isLeft = number > (back.Restores ?? 0) && number < back.Number
+      if (!isLeft || (Cause !== 'deploy' && Cause !== 'change')) continue
+      const release = await releases.get(number, { withSpecs: true })
+      for (const name of release ? migrators(release) : []) names.add(name)
+    }
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    return [`${NOTE}: what jobs and hooks have changed stays.`]
+  }
+  return names.size === 0 ? [] : [`${NOTE}: what the jobs and hooks of ${[...names].join(', ')} have changed stays.`]
+}
+
+/** The services that may have run a migration. A step is `waiting` while its hooks run, so a waiting step with hooks counts too. */
+function migrators({ Steps, Services = [] }: ReleaseJson): readonly string[] {
+  const specs = new Map(Services.map(({ Name, Spec }) => [Name, Spec]))
+  return Steps.filter(({ Service, Action, State }) => {
+    const { Mode = {}, Labels } = specs.get(Service) ?? {}
+    const isJob = Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined
+    const isRun = isJob && State !== 'waiting' && Labels?.[SCHEDULE.expression.label] === undefined
+    return Action !== 'keep' && (isRun || preStartSteps(Labels).length > 0)
+  }).map(({ Service }) => Service)
 }

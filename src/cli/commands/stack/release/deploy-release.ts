@@ -1,6 +1,8 @@
 // Deploys a plan as a release. The leader creates the networks, secrets and configs that are sent with the release, and removes unused ones
 // when the release is live. In an older cluster, swarmctl creates and removes these objects itself.
 
+import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
+import { LIMITS } from '../../../../api/limits.ts'
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
 import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
@@ -13,12 +15,18 @@ import { announceObject, CreatedObjects, isRefusal } from '../created-objects.ts
 import { type DesiredStack, wantedStack } from '../desired-stack.ts'
 import { makePlan } from '../make-plan.ts'
 import { plannedServices, type ServiceOptions, serviceLine, warnOfService } from '../planned-services.ts'
-import type { Removal } from '../remove-objects.ts'
+import type { Removal } from '../stack-objects.ts'
 import { awaitRelease } from './await-release.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import { ReleaseWatch } from './release-watch.ts'
-import { fitsOneRequest, isNewObject, type SentRequest, sentObjects } from './sent-objects.ts'
-import type { StackReleases } from './stack-releases.ts'
+import {
+  fitsOneRequest,
+  isNewObject,
+  NEEDS_RELEASES,
+  type SentRequest,
+  StackReleases,
+  sentObjects,
+} from './stack-releases.ts'
 
 /**
  * How often a deployment is planned at most if it conflicts with other deployments. A few attempts are enough, because each conflict means
@@ -30,6 +38,37 @@ export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
   readonly rollsBackOnFailure: boolean
   /** The plan was read from a file, so it must not be replaced by a new plan. */
   readonly isPlanFixed: boolean
+}
+
+/**
+ * Decides whether a deployment uses a release. Refuses a deployment that needs a release if none is possible.
+ * @returns undefined if swarmctl must send the requests itself
+ * @throws {CliError}
+ */
+export async function releasesFor(
+  context: Context,
+  { desired: { services }, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
+  { message, rollsBackOnFailure }: { readonly message: string; readonly rollsBackOnFailure: boolean },
+): Promise<StackReleases | undefined> {
+  const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
+  const isSwarmd = plan.StoreVersion !== undefined
+  const areKept = isSwarmd && (await releases.areKept())
+  const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
+  const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
+  if (areKept && services.length > 0 && count <= LIMITS.releaseServices) return releases
+  // `pre_start` steps need a release, except those with `per_replica`. If the daemon has no releases, those are refused too, because it
+  // would store their label and ignore it.
+  const hooked = services.find(({ Spec }) => (areKept ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
+  const needs = [
+    ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),
+    ...(message !== '' && services.length > 0 ? ['--message'] : []),
+    ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
+    // An older swarmd ignores `KeepScale` in its plan, and would reset the number of replicas.
+    ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),
+  ]
+  if (needs.length === 0) return undefined
+  const lack = areKept ? `a stack of at most ${LIMITS.releaseServices} services` : NEEDS_RELEASES
+  throw new CliError(`${needs.join(' and ')} ${needs.length === 1 ? 'needs' : 'need'} ${lack}. Nothing was changed.`)
 }
 
 export async function deployRelease(

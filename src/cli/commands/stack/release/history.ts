@@ -1,4 +1,4 @@
-// `stack history`, `stack inspect` and `stack diff`.
+// The commands that use a stack's kept releases: `stack history`, `stack inspect`, `stack diff` and `stack rollback`.
 
 import { releaseDiff } from '../../../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
@@ -11,12 +11,17 @@ import { parseTime } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Flags } from '../../../line/flags.ts'
+import { PROGRAM } from '../../../line/program.ts'
 import { inspect } from '../../../output/inspect.ts'
 import { renderListing, row } from '../../../output/listing.ts'
 import { bool, int, list, pointer, string, strings, struct, time } from '../../../output/shapes/shape.ts'
 import { serviceSpecShape } from '../../../output/shapes/swarm.ts'
 import { changeLines } from '../plan-text.ts'
+import { serviceLine, warnOfService } from '../planned-services.ts'
 import { checkStackName } from '../stack-objects.ts'
+import { awaitRelease, migrationNote } from './await-release.ts'
+import { releaseFlags } from './release-flags.ts'
+import { ReleaseWatch } from './release-watch.ts'
 import { StackReleases } from './stack-releases.ts'
 
 const releaseShape = struct('swarmd.Release', {
@@ -42,7 +47,7 @@ export interface History {
 }
 
 /** @throws {CliError} if the stack has no release */
-export async function readHistory(context: Context, stack: string): Promise<History> {
+async function readHistory(context: Context, stack: string): Promise<History> {
   checkStackName(stack)
   const releases = new StackReleases(await context.client(), context.clock, stack)
   const kept = await releases.list()
@@ -51,7 +56,7 @@ export async function readHistory(context: Context, stack: string): Promise<Hist
 }
 
 /** Reads "12", "v12" or "#12". @throws {CliError} unless the history has this release */
-export function keptNumber({ releases: { stack }, kept }: History, text: string): number {
+function keptNumber({ releases: { stack }, kept }: History, text: string): number {
   const digits = /^[v#]?(\d{1,15})$/.exec(text.trim())?.[1]
   if (digits === undefined) throw new CliError(`invalid release ${quote(text)}: must be a number of "stack history"`)
   const numbers = kept.map((release) => release.Number)
@@ -137,4 +142,40 @@ function differences(from: ReleaseJson, to: ReleaseJson): readonly string[] {
     if (change === 'hidden') return [`~ service ${name}: in values that are hidden from you, or empty`]
     return [`${{ added: '+', removed: '-', changed: '~' }[change]} service ${name}`, ...changeLines(fields)]
   })
+}
+
+/** `stack rollback` makes a new release with the specs of an earlier one. */
+export async function rollBackStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  const [stack = '', target] = operands
+  const choice = releaseFlags(flags)
+  const history = await readHistory(context, stack)
+  const { releases } = history
+  const asked = { ...(target !== undefined && { Number: keptNumber(history, target) }), Message: choice.message }
+  const { State } = history.kept.find((one) => one.Number === asked.Number) ?? {}
+  if (State === 'failed' || State === 'overtaken')
+    context.stderr.write(
+      `Release ${asked.Number} was never live. Its jobs and pre_start steps may not have run, and a rollback runs none.\n`,
+    )
+  const watch = new ReleaseWatch(context, releases, choice)
+  const answer = await watch.whenFree(() =>
+    releases.rollBack({ ...asked, Detach: choice.detach, TimeoutMs: watch.timeoutMs }),
+  )
+  const { Outcome, Release: release, Warnings } = answer
+  if (Outcome === 'new') {
+    context.stdout.write(`Rolling back: release ${release.Number} restores release ${release.Restores ?? 0}\n`)
+    if (release.UndoesOnlyScale) context.stdout.write(`${scaleNote(stack, release.UndoesOnlyScale.EarlierVersion)}\n`)
+    for (const { Service, ServiceID, Action } of release.Steps) {
+      if (Action === 'remove') context.stdout.write(`Removing service ${Service}\n`)
+      else if (Action !== 'keep')
+        context.stdout.write(serviceLine(Service, Action === 'create' ? undefined : ServiceID))
+    }
+    for (const [name, texts] of Object.entries(Warnings)) warnOfService(context, name, texts, { warnings: new Map() })
+    for (const line of await migrationNote(releases, release)) context.stderr.write(`${line}\n`)
+  }
+  await awaitRelease(context, answer, () => true, { ...choice, releases, watch })
+}
+
+function scaleNote(stack: string, earlier: number | undefined): string {
+  if (earlier === undefined) return 'This only undoes a scale. The history has no earlier version that was live.'
+  return `This only undoes a scale. The earlier version is release ${earlier}: another \`${PROGRAM} stack rollback ${stack}\` returns to it.`
 }

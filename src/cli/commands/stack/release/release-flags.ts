@@ -2,8 +2,7 @@
 
 import { LIMITS } from '../../../../api/limits.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import type { Flag } from '../../../line/flag.ts'
-import { type Flags, positiveDurationType, switchType, textType } from '../../../line/flags.ts'
+import { type Flag, type Flags, positiveDurationType, switchType, textType } from '../../../line/flags.ts'
 import type { WaitOptions } from '../wait.ts'
 
 export const detachFlag: Flag = {

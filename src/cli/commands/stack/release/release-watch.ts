@@ -1,8 +1,11 @@
 // Waits for releases. The leader applies and evaluates them, so this class only reads.
 
-import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
+import type { ServiceJson } from '../../../../api/docker-json.ts'
+import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson, ReleaseStepJson } from '../../../../api/releases/json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { formatDuration } from '../../../../lib/go-text/fmt.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
+import { printable } from '../../../../lib/text/escape-units.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import { NoProgressTimer, noProgressText } from '../../../../lib/time/no-progress.ts'
 import type { Context } from '../../../command.ts'
@@ -10,10 +13,8 @@ import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { ProgressDisplay } from '../../../output/progress-display.ts'
-import { readStack } from '../service-wait.ts'
-import { POLL_MS, type WaitOptions } from '../wait.ts'
-import { ReleaseProgress, type StepLine } from './release-progress.ts'
-import { RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
+import { POLL_MS, readStack, ServiceWait, type StackReading, type WaitOptions } from '../wait.ts'
+import { isLate, RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
 /**
  * Poll interval while steps are being applied. It is short, because the leader applies an unblocked step at once, and a command with
@@ -153,3 +154,61 @@ export class ReleaseWatch {
 }
 
 class GoneError extends CliError {}
+
+export interface StepLine {
+  readonly name: string
+  readonly line: string
+  readonly isOpen: boolean
+}
+
+/** One line for each service of a release. The leader evaluates the services; swarmctl only adds the numbers of their tasks. */
+class ReleaseProgress {
+  readonly #waits = new Map<string, ServiceWait>()
+  readonly #lines = new Map<string, StepLine>()
+
+  /** Sorted by the services' names. */
+  get lines(): readonly StepLine[] {
+    return [...this.#lines.values()].sort((a, b) => compareText(a.name, b.name))
+  }
+
+  /**
+   * Updates the progress lines from the steps of the release.
+   * @param reading the stack's services and tasks. They must be read after the release, so that they have the new spec of each applied
+   *   step.
+   */
+  read({ Steps, State, TakenBackBy }: ReleaseJson, reading: StackReading, nowMs: number): void {
+    // If this release was replaced, the services now show the state of the next release.
+    const isReplaced = State === 'overtaken' || TakenBackBy !== undefined
+    const services = new Map([...reading.services.values()].map((service) => [service.Spec.Name, service]))
+    for (const stored of Steps) {
+      const step = isLate(stored) ? { ...stored, State: 'applied' as const } : stored
+      const { Service: name } = step
+      const isOpen = step.State === 'waiting' || step.State === 'applied'
+      const isSettled = !isOpen && this.#lines.get(name)?.isOpen === false
+      if (step.Action === 'remove' || isSettled || (isOpen && isReplaced)) continue
+      const line = this.#line(step, services.get(name), reading, nowMs)
+      if (line !== undefined) this.#lines.set(name, { name, line, isOpen })
+    }
+  }
+
+  #line(
+    step: ReleaseStepJson,
+    service: ServiceJson | undefined,
+    { tasks, nodes }: StackReading,
+    nowMs: number,
+  ): string | undefined {
+    const { Service: name, State } = step
+    const reason = step.Reason && printable(step.Reason)
+    if (State === 'waiting') return reason
+    if (!service) return reason ?? 'service was removed'
+    const before = { create: undefined, keep: service.Spec, remove: undefined, update: service.PreviousSpec }[
+      step.Action
+    ]
+    const wait = this.#waits.get(name) ?? new ServiceWait({ id: service.ID, name, before }, true)
+    this.#waits.set(name, wait)
+    wait.read(service, { tasks: tasks.get(service.ID) ?? [], nodes }, nowMs)
+    if (State === 'done') return wait.finalLine
+    if (State === 'failed') return wait.stage.kind === 'failed' && reason?.startsWith(wait.line) ? wait.line : reason
+    return wait.isOpen ? wait.line : this.#lines.get(name)?.line
+  }
+}

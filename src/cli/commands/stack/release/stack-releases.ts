@@ -1,8 +1,16 @@
-// The requests for the releases of one stack.
+// The requests for the releases of one stack, and the networks, secrets and configs that are sent with a release.
 
 import { hasTimedOut } from '../../../../api/convergence/older-texts.ts'
 import { LEVELS } from '../../../../api/feature-levels.ts'
-import type { ReleaseAnswer, ReleaseJson, RollbackRequest } from '../../../../api/releases/json.ts'
+import { LIMITS } from '../../../../api/limits.ts'
+import type {
+  DeployRequest,
+  ReleaseAnswer,
+  ReleasedPayload,
+  ReleaseJson,
+  RollbackRequest,
+} from '../../../../api/releases/json.ts'
+import type { PlannedAction, StackPlan } from '../../../../api/stack-plan.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
@@ -10,7 +18,8 @@ import { ConnectionError } from '../../../docker/connection-error.ts'
 import { RetryingReader } from '../../../docker/retrying-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
-import type { SentRequest } from './sent-objects.ts'
+import { payloadSpec } from '../created-objects.ts'
+import type { DesiredStack } from '../desired-stack.ts'
 
 /** How long swarmctl waits for the managers to answer or to act: long enough for a manager to restart. The release goes on meanwhile. */
 export const RELEASE_TIMEOUT_MS = 60_000
@@ -107,3 +116,36 @@ export const isLate = hasTimedOut
 
 /** "Release 4 of stack shop" */
 export const titleOf = ({ Number: number, Stack }: ReleaseJson): string => `Release ${number} of stack ${Stack}`
+
+/** A deploy request as swarmctl sends it. Its networks are bodies of `POST /networks/create`, in which any field may be missing. */
+export type SentRequest = Omit<DeployRequest, 'Networks'> & { readonly Networks?: readonly object[] }
+
+/** The part of the request size limit that is left free for the request's options, and for the ids that the client adds. */
+const SPARE_BYTES = 64 * 1024
+
+export const isNewObject = ({ Kind, Action }: PlannedAction): boolean =>
+  Kind !== 'service' && (Action === 'create' || Action === 'rotate')
+
+export function sentObjects(
+  desired: DesiredStack,
+  { Actions }: StackPlan,
+): Pick<SentRequest, 'Networks' | 'Secrets' | 'Configs'> {
+  const payloads = (kind: 'secret' | 'config'): readonly ReleasedPayload[] =>
+    Actions.filter(({ Kind }) => Kind === kind).flatMap((action): readonly ReleasedPayload[] => {
+      if (isNewObject(action)) return [{ Spec: payloadSpec(desired, action) }]
+      if (action.Action !== 'update') return []
+      const { Data: _same, ...Spec } = payloadSpec(desired, action)
+      return [{ Spec, Version: action.Version ?? 0 }]
+    })
+  const networks = new Set(Actions.filter((one) => one.Kind === 'network' && isNewObject(one)).map(({ Name }) => Name))
+  return {
+    Networks: desired.networks.own.filter(({ Name }) => networks.has(Name)),
+    Secrets: payloads('secret'),
+    Configs: payloads('config'),
+  }
+}
+
+/** Whether the request is within the daemon's size limit. A stack's secrets and configs together may be far larger. */
+export function fitsOneRequest(request: SentRequest): boolean {
+  return Buffer.byteLength(JSON.stringify(request)) <= LIMITS.requestBytes - SPARE_BYTES
+}

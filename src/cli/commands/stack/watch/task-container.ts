@@ -5,13 +5,11 @@ import { LIMITS } from '../../../../api/limits.ts'
 import { readTar } from '../../../../lib/encoding/read-tar.ts'
 import { readStreamStart } from '../../../../lib/files/read-file.ts'
 import type { WatchExec } from '../../../compose/load-watch.ts'
-import type { ApiClient } from '../../../docker/client.ts'
-import { orUndefined } from '../../../docker/client.ts'
+import { type ApiClient, orUndefined } from '../../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../../docker/cluster-view.ts'
 import type { RequestOptions } from '../../../docker/daemon-link.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { frames } from '../../../output/frames.ts'
-import { containerOwner } from './container-owner.ts'
 import { archiveOf, type Owner, type SyncBatch } from './sync-batch.ts'
 
 export interface ContainerAccess {
@@ -118,4 +116,24 @@ export class TaskContainer {
       return entries[0]?.data.toString() ?? ''
     })
   }
+}
+
+/**
+ * Finds the ids of a container's user. The engine's own `copyUIDGID` fails for `1000:1000` in many versions.
+ * @param read gives the text of a file in the container; '' if there is none
+ */
+export async function containerOwner(user: string, read: (path: string) => Promise<string>): Promise<Owner> {
+  if (user === '') return { uid: 0, gid: 0 }
+  const [name = '', group = ''] = user.split(':')
+  const rowOf = async (path: string, key: string): Promise<readonly string[] | undefined> => {
+    const rows = (await read(path)).split('\n').map((line) => line.split(':'))
+    return rows.find((row) => row[isId(key) ? 2 : 0] === key)
+  }
+  const account = isId(name) && group !== '' ? undefined : await rowOf('/etc/passwd', name)
+  const gid = group === '' ? account?.[3] : isId(group) ? group : (await rowOf('/etc/group', group))?.[2]
+  return { uid: Number(isId(name) ? name : account?.[2]) || 0, gid: Number(gid) || 0 }
+}
+
+function isId(text: string): boolean {
+  return /^\d+$/.test(text)
 }

@@ -2,28 +2,31 @@
 // first compares the file with the existing objects, so that a repeated import creates no duplicates.
 
 import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../../api/docker-json.ts'
+import { withoutNewAccesses } from '../../../../api/remote-access.ts'
+import type { NodeSpec, SwarmSpec } from '../../../../api/spec.ts'
+import { diffSpecs } from '../../../../api/spec-diff.ts'
 import { ANY_STACK, type PlannedAction, type StackPlan } from '../../../../api/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { cut, ValueError } from '../../../../lib/go-text/strconv.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Flags } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { readBytes } from '../../../line/text-file.ts'
-import { confirm } from '../../confirm.ts'
+import { confirm } from '../../../prompts.ts'
 import { applyPlan, removeSurplus } from '../../stack/apply-plan.ts'
 import { wantedStack } from '../../stack/desired-stack.ts'
 import { makePlan } from '../../stack/make-plan.ts'
-import { hasChanges, planText } from '../../stack/plan-text.ts'
+import { hasChanges, planText, type ShownAction } from '../../stack/plan-text.ts'
 import { waitForServices } from '../../stack/wait.ts'
+import { updateSwarm } from '../flags.ts'
 import { type DataPlan, type DataTarget, planData, type VolumeClaim } from './data-plan.ts'
 import { notTaken } from './not-taken.ts'
 import { only } from './only.ts'
-import { readPassphrase } from './passphrase.ts'
-import { isUnsupported, ownVolumes, volumeRecords } from './read-volumes.ts'
-import { openSecrets } from './sealed-secrets.ts'
-import { settingChanges } from './settings.ts'
+import { isUnsupported, ownVolumes, volumeRecords } from './read-swarm.ts'
+import { openSecrets, readPassphrase } from './sealed-secrets.ts'
 import { readSwarmFile, type SwarmFile, type SwarmSettings } from './swarm-file.ts'
 import { wantedOf } from './wanted.ts'
 
@@ -158,4 +161,84 @@ async function contentsOf(
   throw new CliError(
     `the file lacks the contents of ${missing.length === 1 ? 'a secret' : 'secrets'}. Give each as a file:\n${missing.map((name) => `  --secret ${name}=FILE\n`).join('')}Nothing was changed.`,
   )
+}
+
+export interface SettingChange {
+  readonly action: ShownAction
+  apply(context: Context, client: ApiClient): Promise<void>
+}
+
+/** Applies the settings of an import file to the swarm and its nodes, such as labels, roles and availability. */
+function settingChanges(file: SwarmFile, swarm: SwarmJson, nodes: readonly NodeJson[]): readonly SettingChange[] {
+  return [...swarmChange(file.swarm.Spec, swarm), ...nodes.toSorted(byHost).flatMap((node) => nodeChange(file, node))]
+}
+
+const byHost = (a: NodeJson, b: NodeJson) => compareText(hostOf(a), hostOf(b))
+const hostOf = ({ Description }: NodeJson) => Description?.Hostname ?? ''
+
+function swarmChange(wanted: SwarmSpec | undefined, swarm: SwarmJson): readonly SettingChange[] {
+  if (!wanted) return []
+  const Changes = diffSpecs(swarm.Spec, withSettings(swarm.Spec, wanted))
+  if (Changes.length === 0) return []
+  return [
+    {
+      action: { Kind: 'swarm', Name: swarm.Spec.Name ?? 'default', Action: 'update', Changes },
+      apply: async (context, client) => {
+        context.stdout.write('Updating the settings of the swarm\n')
+        await updateSwarm(client, ({ Spec }) => withSettings(Spec, wanted))
+      },
+    },
+  ]
+}
+
+/** Applies the settings of `wanted`, except the cluster's name, its users' access, keys, certificates and the timing of elections. */
+function withSettings(spec: SwarmSpec, wanted: SwarmSpec): SwarmSpec {
+  const { Raft, CAConfig } = wanted
+  return {
+    ...spec,
+    Labels: withoutNewAccesses({ ...spec.Labels, ...wanted.Labels }, spec.Labels),
+    Orchestration: { ...spec.Orchestration, ...wanted.Orchestration },
+    Dispatcher: { ...spec.Dispatcher, ...wanted.Dispatcher },
+    Raft: {
+      ...spec.Raft,
+      ...(Raft?.SnapshotInterval === undefined ? {} : { SnapshotInterval: Raft.SnapshotInterval }),
+      ...(Raft?.KeepOldSnapshots === undefined ? {} : { KeepOldSnapshots: Raft.KeepOldSnapshots }),
+    },
+    CAConfig: {
+      ...spec.CAConfig,
+      ...(CAConfig?.NodeCertExpiry === undefined ? {} : { NodeCertExpiry: CAConfig.NodeCertExpiry }),
+    },
+    TaskDefaults: { ...spec.TaskDefaults, ...wanted.TaskDefaults },
+  }
+}
+
+function nodeChange({ nodes }: SwarmFile, node: NodeJson): readonly SettingChange[] {
+  const host = hostOf(node)
+  const wanted = nodes.get(host)
+  if (!wanted) return []
+  const Changes = diffSpecs(node.Spec, withNodeSettings(node.Spec, wanted))
+  if (Changes.length === 0) return []
+  return [
+    {
+      action: { Kind: 'node', Name: host, Action: 'update', Changes },
+      apply: async (context, client) => {
+        context.stdout.write(`Updating node ${host}\n`)
+        const { Spec, Version } = await client.json<NodeJson>('GET', `/nodes/${node.ID}`)
+        await client.text('POST', `/nodes/${node.ID}/update`, {
+          query: { version: String(Version?.Index ?? 0) },
+          body: withNodeSettings(Spec, wanted),
+        })
+      },
+    },
+  ]
+}
+
+/** Applies the file's settings to a node's spec. A manager is never demoted, because the cluster might lose its only manager. */
+function withNodeSettings(spec: NodeSpec, { Labels, Availability, Role }: NodeSpec): NodeSpec {
+  return {
+    ...spec,
+    Labels: { ...spec.Labels, ...Labels },
+    ...(Availability === undefined ? {} : { Availability }),
+    ...(Role === 'manager' ? { Role } : {}),
+  }
 }

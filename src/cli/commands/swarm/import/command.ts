@@ -10,12 +10,9 @@ import { type Flags, parsed, positiveDurationType, quietFlag, switchType, textTy
 import { applyImport } from './apply.ts'
 import { findPlaces } from './find-places.ts'
 import { only, onlyFlag } from './only.ts'
-import { passphraseFileFlag, readPassphrase } from './passphrase.ts'
-import { plainContainerNotes } from './plain-containers.ts'
 import { readSecrets } from './read-secrets.ts'
-import { readSwarm } from './read-swarm.ts'
-import { ownVolumes, volumeRecords } from './read-volumes.ts'
-import { sealSecrets } from './sealed-secrets.ts'
+import { ownVolumes, plainContainerNotes, readSwarm, volumeRecords } from './read-swarm.ts'
+import { passphraseFileFlag, readPassphrase, sealSecrets } from './sealed-secrets.ts'
 import { writeSwarmFile } from './swarm-file.ts'
 
 /** Flags that apply only to reading a Swarm, and are refused with --apply. The next list has the flags that need --apply. */

@@ -9,8 +9,18 @@ import { BINDS_LABEL, labelledToStay, VOLUMES_LABEL } from '../../../../api/volu
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
-import { constraintsOf, namedHost, pinOf, withPin } from './pin.ts'
-import { hasVolumePerSlot, hostsOf, isReplicated, localData, replicasOf, type SlotPlaces } from './places.ts'
+import {
+  constraintsOf,
+  hasVolumePerSlot,
+  hostsOf,
+  isReplicated,
+  localData,
+  namedHost,
+  pinOf,
+  replicasOf,
+  type SlotPlaces,
+  withPin,
+} from './places.ts'
 import type { SwarmFile } from './swarm-file.ts'
 
 export interface DataTarget {

@@ -5,7 +5,7 @@ import { cronjobOf } from '../../../../api/cron/swarm-cronjob.ts'
 import type { NodeJson } from '../../../../api/docker-json.ts'
 import { CLUSTER_SCHEDULES } from '../../../../api/settings/schedules.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import { constraintsOf } from './pin.ts'
+import { constraintsOf } from './places.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
 import { isPlugin } from './wanted.ts'
 

@@ -5,8 +5,7 @@ import type { ServiceSpec } from '../../../../api/spec.ts'
 import { STACK_LABEL } from '../../../../api/stack-plan.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import type { Flag } from '../../../line/flag.ts'
-import { parsed } from '../../../line/flags.ts'
+import { type Flag, parsed } from '../../../line/flags.ts'
 import type { SwarmFile } from './swarm-file.ts'
 
 interface Choice {

@@ -1,4 +1,4 @@
-// Reads a line with a secret, such as an unlock key, without showing it on the terminal.
+// Asks the user for a confirmation, or for a line with a secret, such as an unlock key, which the terminal must not show.
 
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
@@ -38,4 +38,14 @@ export async function hiddenLine({ stdin, stdout }: Context, prompt: string): Pr
   if (stdin.isTTY) stdout.write('\n')
   if (isInterrupted) throw new CliError('', INTERRUPTED)
   return answer.done ? '' : String(answer.value).trim()
+}
+
+/** Returns true if the user answers "y". The end of the input counts as "no". */
+export async function confirm({ stdin, stdout }: Context, question: string): Promise<boolean> {
+  stdout.write(question)
+  const lines = createInterface({ input: stdin })
+  const answer = await lines[Symbol.asyncIterator]().next()
+  // An open readline interface would keep the process alive.
+  lines.close()
+  return !answer.done && String(answer.value).trim().toLowerCase() === 'y'
 }
