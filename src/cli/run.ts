@@ -186,12 +186,8 @@ async function commandHint(word: string): Promise<string> {
 }
 
 function commandsNear(word: string, known: readonly { readonly name: string }[]): string {
-  return suggestionList(
-    suggestions(
-      word,
-      known.map(({ name }) => name),
-    ),
-  )
+  const names = known.map(({ name }) => name)
+  return suggestionList(suggestions(word, names))
 }
 
 /** Adds the usage line of the command to the error for a wrong flag. */

@@ -105,19 +105,15 @@ export function planStack(stack: string, wanted: WantedStack, current: CurrentSt
     ],
     Missing: missingOf(wanted, current),
     Base: [
-      ...current.networks.map((each) => baseOf('network', each.Name, each.Id, each.Version)),
-      ...current.secrets.map((each) => baseOf('secret', each.Name, each.ID, each.Version)),
-      ...current.configs.map((each) => baseOf('config', each.Name, each.ID, each.Version)),
-      ...current.services.map((each) => baseOf('service', each.Spec.Name ?? '', each.ID, each.Version)),
+      ...current.networks.map((each) => target('network', each.Name, each.Id, each.Version)),
+      ...current.secrets.map((each) => target('secret', each.Name, each.ID, each.Version)),
+      ...current.configs.map((each) => target('config', each.Name, each.ID, each.Version)),
+      ...current.services.map((each) => target('service', each.Spec.Name, each.ID, each.Version)),
     ],
   }
 }
 
-function baseOf(Kind: StackObjectKind, Name: string, ID: string, Version: number): BaseObject {
-  return { Kind, Name, ID, Version }
-}
-
-function target(Kind: StackObjectKind, Name: string | undefined, ID: string, Version: number) {
+function target(Kind: StackObjectKind, Name: string | undefined, ID: string, Version: number): BaseObject {
   return { Kind, Name: Name ?? '', ID, Version }
 }
 

@@ -3,8 +3,8 @@
 import { regexesOf } from '../api/routes/go-regex.ts'
 import { fewHeaders, headerNameOf, headerValueOf, originOf, tokensOf } from '../api/routes/header-values.ts'
 import type { Header, Route, Step } from '../api/routes/route.ts'
-import { invalid, itemsOf, numberOf, orElse } from '../api/routes/route-values.ts'
-import type { TraefikOptions } from './traefik-options.ts'
+import { invalid, itemsOf, numberOf } from '../api/routes/route-values.ts'
+import { ifValid, type TraefikOptions } from './traefik-options.ts'
 
 const TEXT_HEADERS = {
   customframeoptionsvalue: 'X-Frame-Options',
@@ -52,10 +52,6 @@ export function headerSteps(options: TraefikOptions, scheme: Route['scheme']): r
     ...(hosts && !isDevelopment ? [{ kind: 'allow-hosts', hosts } as const] : []),
     ...(request.length + response.length > 0 ? [{ kind: 'headers', request, response } as const] : []),
   ]
-}
-
-function ifValid<T>(read: () => T): T | undefined {
-  return orElse(read, () => undefined)
 }
 
 function allowedHostOf(text: string): string {

@@ -26,6 +26,7 @@ import {
   sectionsOf,
   sharedMiddlewares,
 } from './traefik-middlewares.ts'
+import { ifValid } from './traefik-options.ts'
 import { includesHost, parseRule } from './traefik-rule.ts'
 import { traefikService } from './traefik-services.ts'
 
@@ -132,13 +133,7 @@ function ignored(label: string): string {
 
 function mayGuard(router: Fields, { middleware }: Pick<Reading, 'middleware'>): boolean {
   const steps = () => middlewareSteps(router.get('middlewares') ?? '', 'https', middleware, () => {})
-  return (
-    router.has('tls.options') ||
-    orElse(
-      () => steps().some(isGuard),
-      () => true,
-    )
-  )
+  return router.has('tls.options') || (ifValid(() => steps().some(isGuard)) ?? true)
 }
 
 /**

@@ -3,22 +3,12 @@
 import { regexesOf, regexOf } from '../api/routes/go-regex.ts'
 import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from '../api/routes/header-values.ts'
 import type { Route, RouteStep } from '../api/routes/route.ts'
-import {
-  folderOf,
-  invalid,
-  itemsOf,
-  nameOf,
-  numberOf,
-  orElse,
-  rangesOf,
-  usersOf,
-  wordOf,
-} from '../api/routes/route-values.ts'
+import { folderOf, invalid, itemsOf, nameOf, numberOf, rangesOf, usersOf, wordOf } from '../api/routes/route-values.ts'
 import type { Labels } from '../api/spec.ts'
 import { STACK_LABEL } from '../api/stack-plan.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 import { headerSteps } from './traefik-headers.ts'
-import { TraefikOptions } from './traefik-options.ts'
+import { ifValid, TraefikOptions } from './traefik-options.ts'
 
 /** The labels of one router, service or middleware, keyed by the rest of the label's name in lower case. */
 export type Fields = ReadonlyMap<string, string>
@@ -156,10 +146,7 @@ function stepsOf(
       return sizeBytes ? [{ kind: 'max-body', sizeBytes }] : []
     }
     case 'errors':
-      return orElse(
-        () => [errorPagesStep(options)],
-        () => [],
-      )
+      return ifValid(() => [errorPagesStep(options)]) ?? []
     // Compression is an option of the route, not a step.
     case 'compress':
       options.skip('')
@@ -189,14 +176,11 @@ function basicAuthStep(options: TraefikOptions): RouteStep {
   const lines = [...new Map(options.required('users', itemsOf).map((line) => [line.split(':')[0], line])).values()]
   const weakUsers = lines.filter((line) => WEAK_USER.test(line))
   const others = lines.filter((line) => !WEAK_USER.test(line))
-  const users = orElse(
-    () => (others.length > 0 ? usersOf(others.join()) : []),
-    () => {
-      throw new ValueError(
-        'a user is not NAME:HASH with a hash in bcrypt (cost 4 to 14), MD5 or SHA-1; in a stack file, write each $ as $$',
-      )
-    },
-  )
+  const users = others.length > 0 ? ifValid(() => usersOf(others.join())) : []
+  if (!users)
+    throw new ValueError(
+      'a user is not NAME:HASH with a hash in bcrypt (cost 4 to 14), MD5 or SHA-1; in a stack file, write each $ as $$',
+    )
   return {
     kind: 'basic-auth',
     users,

@@ -38,10 +38,7 @@ export class TraefikOptions {
 
   /** Like `optional`, but an invalid value gives undefined. For options that a route can work without. */
   ifValid<T>(option: string, parse: (text: string) => T): T | undefined {
-    return orElse(
-      () => this.optional(option, parse),
-      () => undefined,
-    )
+    return ifValid(() => this.optional(option, parse))
   }
 
   required<T>(option: string, parse: (text: string) => T): T {
@@ -64,4 +61,9 @@ export class TraefikOptions {
   skip(...options: readonly string[]): void {
     for (const option of options) this.optional(option, String)
   }
+}
+
+/** The result of `read`; undefined if it throws a ValueError. */
+export function ifValid<T>(read: () => T): T | undefined {
+  return orElse(read, () => undefined)
 }

@@ -3,8 +3,9 @@
 import { quoted, regexOf } from '../api/routes/go-regex.ts'
 import { headerNameOf, headerValueOf } from '../api/routes/header-values.ts'
 import { type Condition, MAX_ROUTES, type Route } from '../api/routes/route.ts'
-import { hostOf, invalid, orElse, pathOf, rangesOf } from '../api/routes/route-values.ts'
+import { hostOf, invalid, pathOf, rangesOf } from '../api/routes/route-values.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
+import { ifValid } from './traefik-options.ts'
 
 export type Alternative = Pick<Route, 'host' | 'path' | 'match' | 'when'>
 
@@ -170,12 +171,7 @@ function hostsMatching(text: string): readonly Pick<Route, 'host' | 'when'>[] {
   // Also matches a trailing dot, so that a client cannot bypass an access check by appending one to the host name.
   const when = [{ kind: 'host', regex: `(?i)${regex.replace(/(?<!\\)\$(?=$|[|)])/g, '\\.?$$')}` } as const]
   const [, first = '', domain] = /^(.*?)((?:\\\.[\w-]+){2,}|\\\.localhost)\$?$/.exec(regex) ?? []
-  const wildcard =
-    domain &&
-    orElse(
-      () => hostOf(`*${domain.replaceAll('\\', '')}`),
-      () => undefined,
-    )
+  const wildcard = domain && ifValid(() => hostOf(`*${domain.replaceAll('\\', '')}`))
   if (!wildcard) return [{ host: '', when }]
   const isOneLevel = /^\^(?:\(\?:|\()?\[(?:[\w-]+|\^\\?\.)\]\+\)?$/.test(first) && regex.endsWith('$')
   return [{ host: wildcard, when }, ...(isOneLevel ? [] : [{ host: '', when }])]
@@ -197,8 +193,5 @@ function namesOf(regex: string): readonly string[] | undefined {
         : [one]
     })
   if (open.length > MAX_NAMES || !open.every((one) => /^(?:[\w-]|\\\.)+$/.test(one))) return undefined
-  return orElse(
-    () => [...new Set(open.map((one) => hostOf(one.replaceAll('\\', ''))))],
-    () => undefined,
-  )
+  return ifValid(() => [...new Set(open.map((one) => hostOf(one.replaceAll('\\', ''))))])
 }

@@ -2,8 +2,9 @@
 
 import { STICKY_COOKIE } from '../api/http/route-labels.ts'
 import type { Route, RouteOptions, Step } from '../api/routes/route.ts'
-import { folderOf, hostOf, nameOf, orElse, portOf, wordOf } from '../api/routes/route-values.ts'
+import { folderOf, hostOf, nameOf, portOf, wordOf } from '../api/routes/route-values.ts'
 import type { Fields } from './traefik-middlewares.ts'
+import { ifValid } from './traefik-options.ts'
 
 export function traefikService(
   service: Fields,
@@ -32,12 +33,7 @@ function cookieAttributes(option: (key: string) => string | undefined): string |
   if (!['path', 'domain', 'maxage', 'httponly', 'secure', 'samesite'].some(option)) return undefined
   const valid = (key: string, write: (text: string) => string): readonly string[] => {
     const text = option(key)
-    return text
-      ? orElse(
-          () => [write(text)],
-          () => [],
-        )
-      : []
+    return text ? (ifValid(() => [write(text)]) ?? []) : []
   }
   const isOn = (key: string): boolean => /^(true|t|1)$/i.test(option(key) ?? '')
   const seconds = Number(/^-?\d{1,15}$/.exec(option('maxage') ?? '')?.[0] ?? 0)

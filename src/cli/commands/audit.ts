@@ -94,12 +94,8 @@ function what(line: AuditLine): string {
 /** `release shop 12 (rollback to 10): update service shop_web (Image=web:4)` */
 function releaseText({ Objects: [release, ...services], MoreObjects = 0 }: AuditLine): string {
   const { cause, restores } = release?.Values ?? {}
-  const steps = some(
-    services.map((service) => changeText(service, service.Planned)),
-    SHOWN.objects,
-    MoreObjects,
-    '; ',
-  )
+  const planned = services.map((service) => changeText(service, service.Planned))
+  const steps = some(planned, SHOWN.objects, MoreObjects, '; ')
   return `release ${release?.Name} (${cause}${restores ? ` to ${restores}` : ''})${steps && `: ${steps}`}`
 }
 

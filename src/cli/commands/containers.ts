@@ -5,7 +5,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../docker/cluster-view.ts'
 import { type Flags, filterFlag, formatFlag, intType, quietFlag, switchType } from '../line/flags.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { ellipsis } from '../output/table.ts'
 
 interface ContainerJson {
@@ -42,27 +42,25 @@ async function listContainers(context: Context, flags: Flags): Promise<void> {
   })
   const containers = JSON.parse(response.body || '[]') as readonly ContainerJson[]
   const isTruncated = !flags.on('no-trunc')
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: flags.on('quiet'),
-      table: '{{.ID}}\t{{.Node}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Names}}',
-      headers: {
-        ID: 'CONTAINER ID',
-        Node: 'NODE',
-        Image: 'IMAGE',
-        Command: 'COMMAND',
-        RunningFor: 'CREATED',
-        CreatedAt: 'CREATED AT',
-        State: 'STATE',
-        Status: 'STATUS',
-        Ports: 'PORTS',
-        Names: 'NAMES',
-        Labels: 'LABELS',
-      },
-      rows: containers.map((container) => containerRow(container, isTruncated, context.clock.wallMs())),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    table: '{{.ID}}\t{{.Node}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Names}}',
+    headers: {
+      ID: 'CONTAINER ID',
+      Node: 'NODE',
+      Image: 'IMAGE',
+      Command: 'COMMAND',
+      RunningFor: 'CREATED',
+      CreatedAt: 'CREATED AT',
+      State: 'STATE',
+      Status: 'STATUS',
+      Ports: 'PORTS',
+      Names: 'NAMES',
+      Labels: 'LABELS',
+    },
+    rows: containers.map((container) => containerRow(container, isTruncated, context.clock.wallMs())),
+  })
   const missing = response.headers[MISSING_HEADER]
   if (typeof missing === 'string') context.stderr.write(`no answer from ${missing.split(',').join(', ')}\n`)
 }

@@ -15,6 +15,7 @@ import {
 } from '../../api/remote-access.ts'
 import { createKey, createRequest } from '../../lib/crypto/x509.ts'
 import { readTar } from '../../lib/encoding/read-tar.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { tarOf } from '../../lib/encoding/write-tar.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { makeFolderDurably, syncFolder, syncOutput, writeFileDurably } from '../../lib/files/durable-file.ts'
@@ -25,7 +26,7 @@ import type { ApiClient } from '../docker/client.ts'
 import { contextFile, contextTlsFolder, MANAGERS_KEY } from '../docker/docker-config.ts'
 import { CliError } from '../line/cli-error.ts'
 import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './rbac-shared.ts'
 
 const PATH = '/swarmd/access'
@@ -97,10 +98,8 @@ async function newAdminNotes(client: ApiClient, name: string): Promise<readonly 
   // An error is ignored: the context has already been written, and the list of users is needed only for a note.
   const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch(() => [])
   const others = users.map(({ Spec }) => Spec).filter(({ Name }) => Name !== name)
-  const [nearest] = suggestions(
-    name,
-    others.map(({ Name }) => Name),
-  )
+  const names = others.map(({ Name }) => Name)
+  const [nearest] = suggestions(name, names)
   const meant = others.find(({ Name }) => Name === nearest)
   return [
     `There was no user "${name}", so it is a new ADMIN. For fewer rights: swarmctl user update --role ROLE --stack STACK ${name}`,
@@ -143,37 +142,35 @@ async function list(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
   const accesses = await ofNewManagers(LACK, client.json<readonly AccessJson[]>('GET', PATH))
   const nowMs = context.clock.wallMs()
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: flags.on('quiet'),
-      // New columns go at the end, because scripts select columns by position.
-      table: '{{.Name}}\t{{.Access}}\t{{.DockerEndpoint}}\t{{.Role}}\t{{.Stacks}}',
-      headers: {
-        Name: 'NAME',
-        Access: 'ACCESS',
-        DockerEndpoint: 'DOCKER ENDPOINT',
-        Role: 'ROLE',
-        Stacks: 'STACKS',
-        Addresses: 'ADDRESSES',
-        Until: 'UNTIL',
-        State: 'STATE',
-      },
-      rows: accesses.map(({ Name, Address, Addresses = [Address], Rights = rightsJson(ADMIN), Until, State }) =>
-        row('*swarm.Access', {
-          ID: Name,
-          Name,
-          Access: accessText(State, Until, nowMs),
-          DockerEndpoint: Address,
-          Role: Rights.Role,
-          Stacks: stacksText(Rights),
-          Addresses: Addresses.join(','),
-          Until,
-          State,
-        }),
-      ),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    // New columns go at the end, because scripts select columns by position.
+    table: '{{.Name}}\t{{.Access}}\t{{.DockerEndpoint}}\t{{.Role}}\t{{.Stacks}}',
+    headers: {
+      Name: 'NAME',
+      Access: 'ACCESS',
+      DockerEndpoint: 'DOCKER ENDPOINT',
+      Role: 'ROLE',
+      Stacks: 'STACKS',
+      Addresses: 'ADDRESSES',
+      Until: 'UNTIL',
+      State: 'STATE',
+    },
+    rows: accesses.map(({ Name, Address, Addresses = [Address], Rights = rightsJson(ADMIN), Until, State }) =>
+      row('*swarm.Access', {
+        ID: Name,
+        Name,
+        Access: accessText(State, Until, nowMs),
+        DockerEndpoint: Address,
+        Role: Rights.Role,
+        Stacks: stacksText(Rights),
+        Addresses: Addresses.join(','),
+        Until,
+        State,
+      }),
+    ),
+  })
 }
 
 async function revoke(context: Context, _flags: Flags, names: readonly string[]): Promise<void> {
@@ -230,12 +227,8 @@ async function unpack(archive: Uint8Array): Promise<ReadonlyMap<string, Buffer>>
 }
 
 function parseMeta(data: Buffer): object {
-  try {
-    const meta: unknown = JSON.parse(data.toString('utf8'))
-    if (typeof meta === 'object' && meta !== null) return meta
-  } catch {
-    // invalid JSON gets the error below
-  }
+  const meta = tryJson(data.toString('utf8'))
+  if (typeof meta === 'object' && meta !== null) return meta
   throw new CliError('invalid context: meta.json is not a JSON object')
 }
 

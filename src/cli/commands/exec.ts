@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import type { Duplex, Readable } from 'node:stream'
 import { sleep } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
-import type { ApiClient } from '../docker/client.ts'
+import type { ApiClient, ExecState } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import { environmentType, type Flags, switchType, textType } from '../line/flags.ts'
@@ -63,13 +63,7 @@ async function exec(context: Context, flags: Flags, operands: readonly string[])
     context.stdin.unpipe?.(connection)
     context.stdin.pause()
   }
-  const { ExitCode, Running } = await client.json<{ ExitCode: number | null; Running: boolean }>(
-    'GET',
-    `${path}/json`,
-    {
-      headers: CLUSTER_VIEW,
-    },
-  )
+  const { ExitCode, Running } = await client.json<ExecState>('GET', `${path}/json`, { headers: CLUSTER_VIEW })
   if (Running || ExitCode === null) throw new CliError(`the connection to ${target} was lost while the command ran`)
   if (ExitCode !== 0) throw new CliError('', ExitCode)
 }

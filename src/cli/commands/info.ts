@@ -31,7 +31,8 @@ async function run(context: Context, flags: Flags): Promise<void> {
   }
   if (format !== '') {
     if (!info) throw failure!
-    context.stdout.write(formatted(info, format, context))
+    const ClientInfo = { Debug: false, Version: VERSION, Context: context.contextName }
+    context.stdout.write(formatAnswer('system.dockerInfo', { ...info, ClientInfo }, format, 64))
     return
   }
   context.stdout.write(
@@ -45,11 +46,6 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (failure instanceof ConnectionError) throw failure
   context.stderr.write(`ERROR: ${failure.message}\n`)
   throw new CliError('errors pretty printing info')
-}
-
-function formatted(info: Json, format: string, context: Context): string {
-  const json: Json = { ...info, ClientInfo: { Debug: false, Version: VERSION, Context: context.contextName } }
-  return formatAnswer('system.dockerInfo', json, format, 64)
 }
 
 function serverLines(info: Json): string[] {

@@ -9,7 +9,7 @@ import type { Command, Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag, switchType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { followRun, jobPath, printKeptOutput, printOutput, readJob } from './job-output.ts'
 import { removeEach } from './shared.ts'
 
@@ -103,7 +103,7 @@ function printTable(
 ): void {
   const table = columns.map((name) => `{{.${name}}}`).join('\t')
   const headers = Object.fromEntries([...columns, ...otherFields].map((name) => [name, name.toUpperCase()]))
-  context.stdout.write(renderListing({ format, quiet: false, table, headers, rows }))
+  printListing(context, { format, table, headers, rows })
 }
 
 function toSeconds(time = ''): string {

@@ -6,7 +6,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 
 const MAX_NAMED = 10
 
@@ -21,25 +21,22 @@ export async function check(context: Context, flags: Flags, operands: readonly s
   const probes = [...answer.Probes].sort(
     (a, b) => compareNatural(a.Network, b.Network) || compareNatural(a.From, b.From) || compareNatural(a.To, b.To),
   )
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: false,
-      table: '{{.Network}}\t{{.From}}\t{{.To}}\t{{.Address}}\t{{.State}}\t{{.Loss}}\t{{.RoundTrip}}\t{{.MTU}}',
-      headers: {
-        NetworkID: 'NETWORK ID',
-        Network: 'NETWORK',
-        From: 'FROM',
-        To: 'TO',
-        Address: 'ADDRESS',
-        State: 'STATE',
-        Loss: 'LOSS',
-        RoundTrip: 'ROUND TRIP',
-        MTU: 'MTU',
-      },
-      rows: probes.map((probe) => row('*network.checkContext', fieldsOf(probe))),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    table: '{{.Network}}\t{{.From}}\t{{.To}}\t{{.Address}}\t{{.State}}\t{{.Loss}}\t{{.RoundTrip}}\t{{.MTU}}',
+    headers: {
+      NetworkID: 'NETWORK ID',
+      Network: 'NETWORK',
+      From: 'FROM',
+      To: 'TO',
+      Address: 'ADDRESS',
+      State: 'STATE',
+      Loss: 'LOSS',
+      RoundTrip: 'ROUND TRIP',
+      MTU: 'MTU',
+    },
+    rows: probes.map((probe) => row('*network.checkContext', fieldsOf(probe))),
+  })
   if (answer.Untested?.length) context.stderr.write(untestedText(answer.Untested))
   if (answer.Problems.length > 0) throw new CliError(answer.Problems.join('\n'))
 }

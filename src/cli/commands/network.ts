@@ -6,8 +6,8 @@ import { printTime } from '../../lib/go-text/template/value.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Command, Context } from '../command.ts'
-import { compareVersions, DaemonError } from '../docker/client.ts'
-import { CliError } from '../line/cli-error.ts'
+import { compareVersions, DaemonError, ignoreDaemonError } from '../docker/client.ts'
+import { CliError, collectErrors } from '../line/cli-error.ts'
 import {
   type Flags,
   filterFlag,
@@ -22,7 +22,7 @@ import {
   textType,
 } from '../line/flags.ts'
 import { inspect } from '../output/inspect.ts'
-import { joinLabels, renderListing, row } from '../output/listing.ts'
+import { joinLabels, printListing, row } from '../output/listing.ts'
 import { networkShape } from '../output/shapes/swarm.ts'
 import { networkAttachCommands } from './network-attach.ts'
 import { check } from './network-check.ts'
@@ -34,43 +34,41 @@ async function list(context: Context, flags: Flags): Promise<void> {
   networks.sort((a, b) => compareNatural(a.Name, b.Name))
   const quiet = flags.on('quiet')
   const full = flags.on('no-trunc')
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format') || (quiet ? '' : (context.config.networksFormat ?? '')),
-      quiet,
-      table: '{{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.Scope}}',
-      raw: 'network_id: {{.ID}}\\nname: {{.Name}}\\ndriver: {{.Driver}}\\nscope: {{.Scope}}\\n',
-      quietRaw: 'network_id: {{.ID}}',
-      headers: {
-        ID: 'NETWORK ID',
-        Name: 'NAME',
-        Driver: 'DRIVER',
-        Scope: 'SCOPE',
-        IPv4: 'IPV4',
-        IPv6: 'IPV6',
-        Internal: 'INTERNAL',
-        Labels: 'LABELS',
-        CreatedAt: 'CREATED AT',
-      },
-      rows: networks.map((network) =>
-        row(
-          '*network.networkContext',
-          {
-            ID: full ? network.Id : network.Id.slice(0, 12),
-            Name: network.Name,
-            Driver: network.Driver,
-            Scope: network.Scope,
-            IPv4: String(network.EnableIPv4 ?? false),
-            IPv6: String(network.EnableIPv6 ?? false),
-            Internal: String(network.Internal ?? false),
-            Labels: joinLabels(network.Labels),
-            CreatedAt: printTime(network.Created ?? '0001-01-01T00:00:00Z'),
-          },
-          { Label: (name) => network.Labels?.[name] ?? '' },
-        ),
+  printListing(context, {
+    format: flags.text('format') || (quiet ? '' : (context.config.networksFormat ?? '')),
+    quiet,
+    table: '{{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.Scope}}',
+    raw: 'network_id: {{.ID}}\\nname: {{.Name}}\\ndriver: {{.Driver}}\\nscope: {{.Scope}}\\n',
+    quietRaw: 'network_id: {{.ID}}',
+    headers: {
+      ID: 'NETWORK ID',
+      Name: 'NAME',
+      Driver: 'DRIVER',
+      Scope: 'SCOPE',
+      IPv4: 'IPV4',
+      IPv6: 'IPV6',
+      Internal: 'INTERNAL',
+      Labels: 'LABELS',
+      CreatedAt: 'CREATED AT',
+    },
+    rows: networks.map((network) =>
+      row(
+        '*network.networkContext',
+        {
+          ID: full ? network.Id : network.Id.slice(0, 12),
+          Name: network.Name,
+          Driver: network.Driver,
+          Scope: network.Scope,
+          IPv4: String(network.EnableIPv4 ?? false),
+          IPv6: String(network.EnableIPv6 ?? false),
+          Internal: String(network.Internal ?? false),
+          Labels: joinLabels(network.Labels),
+          CreatedAt: printTime(network.Created ?? '0001-01-01T00:00:00Z'),
+        },
+        { Label: (name) => network.Labels?.[name] ?? '' },
       ),
-    }),
-  )
+    ),
+  })
 }
 
 interface IpamConfig {
@@ -174,23 +172,17 @@ const INGRESS_WARNING =
 
 async function remove(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const client = await context.client()
-  const errors: string[] = []
-  for (const name of operands) {
+  const errors = await collectErrors(operands, async (name) => {
     const path = `/networks/${encodeURIComponent(name)}`
     try {
-      const network = await client.json<NetworkJson>('GET', path).catch((error: unknown) => {
-        if (error instanceof DaemonError) return undefined
-        throw error
-      })
+      const network = await client.json<NetworkJson>('GET', path).catch(ignoreDaemonError)
       if (network?.Ingress) context.stderr.write(INGRESS_WARNING)
       await client.text('DELETE', path)
       context.stdout.write(`${name}\n`)
     } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      if (flags.on('force') && error instanceof DaemonError && error.status === 404) continue
-      errors.push(error.message)
+      if (!(flags.on('force') && error instanceof DaemonError && error.status === 404)) throw error
     }
-  }
+  })
   if (errors.length > 0) throw new CliError(`${errors.join('\n')}\nexit status 1`)
 }
 

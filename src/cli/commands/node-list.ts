@@ -5,7 +5,7 @@ import type { InfoJson, NodeJson } from '../../api/docker-json.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { Command, Context } from '../command.ts'
 import { type Flags, filterFlag, formatFlag, quietFlag } from '../line/flags.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { capitalize } from '../output/table.ts'
 
 export const nodeListCommand: Command = {
@@ -28,28 +28,26 @@ async function list(context: Context, flags: Flags): Promise<void> {
   const haveVersions = nodes.some((node) => node.Description?.SwarmdVersion)
   const havePressure = nodes.some((node) => pressureOf(node) !== '')
   nodes.sort((a, b) => compareNatural(a.Description?.Hostname ?? '', b.Description?.Hostname ?? ''))
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format') || (quiet ? '' : (context.config.nodesFormat ?? '')),
-      quiet,
-      table: `{{.ID}} {{if .Self}}*{{else}} {{ end }}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}${haveVersions ? '\t{{.SwarmdVersion}}' : ''}${havePressure ? '\t{{.DiskPressure}}' : ''}`,
-      raw: 'node_id: {{.ID}}\\nhostname: {{.Hostname}}\\nstatus: {{.Status}}\\navailability: {{.Availability}}\\nmanager_status: {{.ManagerStatus}}\\n',
-      quietRaw: 'node_id: {{.ID}}',
-      headers: {
-        ID: 'ID',
-        Self: '',
-        Hostname: 'HOSTNAME',
-        Status: 'STATUS',
-        Availability: 'AVAILABILITY',
-        ManagerStatus: 'MANAGER STATUS',
-        EngineVersion: 'ENGINE VERSION',
-        SwarmdVersion: 'SWARMD VERSION',
-        DiskPressure: 'DISK PRESSURE',
-        TLSStatus: 'TLS STATUS',
-      },
-      rows: nodes.map((node) => nodeRow(node, info)),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format') || (quiet ? '' : (context.config.nodesFormat ?? '')),
+    quiet,
+    table: `{{.ID}} {{if .Self}}*{{else}} {{ end }}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}${haveVersions ? '\t{{.SwarmdVersion}}' : ''}${havePressure ? '\t{{.DiskPressure}}' : ''}`,
+    raw: 'node_id: {{.ID}}\\nhostname: {{.Hostname}}\\nstatus: {{.Status}}\\navailability: {{.Availability}}\\nmanager_status: {{.ManagerStatus}}\\n',
+    quietRaw: 'node_id: {{.ID}}',
+    headers: {
+      ID: 'ID',
+      Self: '',
+      Hostname: 'HOSTNAME',
+      Status: 'STATUS',
+      Availability: 'AVAILABILITY',
+      ManagerStatus: 'MANAGER STATUS',
+      EngineVersion: 'ENGINE VERSION',
+      SwarmdVersion: 'SWARMD VERSION',
+      DiskPressure: 'DISK PRESSURE',
+      TLSStatus: 'TLS STATUS',
+    },
+    rows: nodes.map((node) => nodeRow(node, info)),
+  })
 }
 
 function nodeRow(node: NodeJson, info: InfoJson) {

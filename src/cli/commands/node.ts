@@ -7,7 +7,7 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Command, Context } from '../command.ts'
 import { NameResolver, reference } from '../docker/names.ts'
-import { CliError } from '../line/cli-error.ts'
+import { CliError, collectErrors } from '../line/cli-error.ts'
 import {
   type Flags,
   filterFlag,
@@ -19,7 +19,7 @@ import {
   switchType,
   textType,
 } from '../line/flags.ts'
-import { goTimeText, inspect, sortedPairs } from '../output/inspect.ts'
+import { goTimeText, inspect, labelLines } from '../output/inspect.ts'
 import { nodeShape } from '../output/shapes/swarm.ts'
 import { capitalize } from '../output/table.ts'
 import { nodeListCommand } from './node-list.ts'
@@ -43,10 +43,6 @@ async function inspectNodes(context: Context, flags: Flags, operands: readonly s
 
 function prettyNode(node: NodeJson): string {
   const description = node.Description ?? {}
-  const labels = (title: string, values: Readonly<Record<string, string>> | null | undefined) =>
-    Object.keys(values ?? {}).length === 0
-      ? []
-      : [title, ...sortedPairs(values).map(([key, value]) => ` - ${key}${value ? `=${value}` : ''}`)]
   const plugins = new Map<string, string[]>()
   for (const { Type = '', Name = '' } of description.Engine?.Plugins ?? []) {
     plugins.set(Type, [...(plugins.get(Type) ?? []), Name])
@@ -58,7 +54,7 @@ function prettyNode(node: NodeJson): string {
   return [
     `ID:\t\t\t${node.ID}`,
     ...(node.Spec.Name ? [`Name:\t\t\t${node.Spec.Name}`] : []),
-    ...labels('Labels:', node.Spec.Labels),
+    ...labelLines('Labels:', node.Spec.Labels),
     `Hostname:              \t${description.Hostname ?? ''}`,
     `Joined at:             \t${goTimeText(node.CreatedAt)}`,
     'Status:',
@@ -89,7 +85,7 @@ function prettyNode(node: NodeJson): string {
         ]
       : []),
     `Engine Version:\t\t${description.Engine?.EngineVersion ?? ''}`,
-    ...labels('Engine Labels:', description.Engine?.Labels),
+    ...labelLines('Engine Labels:', description.Engine?.Labels),
     ...(tls?.TrustRoot || tls?.CertIssuerSubject || tls?.CertIssuerPublicKey
       ? [
           'TLS Info:',
@@ -106,17 +102,11 @@ async function ps(context: Context, flags: Flags, operands: readonly string[]): 
   const client = await context.client()
   const refs = operands.length > 0 ? operands : ['self']
   const tasks: TaskJson[] = []
-  const errors: string[] = []
-  for (const ref of refs) {
-    try {
-      const node = await client.json<NodeJson>('GET', `/nodes/${encodeURIComponent(await reference(client, ref))}`)
-      const filters = { ...flags.filters(), node: { ...flags.filters()?.node, [node.ID]: true as const } }
-      tasks.push(...(await client.json<TaskJson[]>('GET', '/tasks', { filters })))
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      errors.push(error.message)
-    }
-  }
+  const errors = await collectErrors(refs, async (ref) => {
+    const node = await client.json<NodeJson>('GET', `/nodes/${encodeURIComponent(await reference(client, ref))}`)
+    const filters = { ...flags.filters(), node: { ...flags.filters()?.node, [node.ID]: true as const } }
+    tasks.push(...(await client.json<TaskJson[]>('GET', '/tasks', { filters })))
+  })
   if (errors.length === 0 || tasks.length > 0) {
     const { printTasks } = await import('./task-list.ts')
     await printTasks(context, tasks, new NameResolver(client, !flags.on('no-resolve')), {

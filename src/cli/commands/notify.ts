@@ -18,7 +18,7 @@ import type { RequestOptions } from '../docker/daemon-link.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, formatFlag, listType, positiveDurationType, quietFlag, textType } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { hiddenLine } from '../prompts.ts'
 import { ofNewManagers } from './rbac-shared.ts'
 import { removeEach as forEachNamed } from './shared.ts'
@@ -91,25 +91,23 @@ async function hasServices(context: Context, stack: string): Promise<boolean> {
 async function list(context: Context, flags: Flags): Promise<void> {
   const all = await channels(context)
   const nowMs = context.clock.wallMs()
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: flags.on('quiet'),
-      table: '{{.Name}}\t{{.Type}}\t{{.Sends}}\t{{.Open}}\t{{.Muted}}\t{{.Outcome}}',
-      headers: { Name: 'NAME', Type: 'TYPE', Sends: 'SENDS', Open: 'OPEN', Muted: 'MUTED', Outcome: 'LAST OUTCOME' },
-      rows: all.map((channel) =>
-        row('*swarmd.Channel', {
-          ID: channel.Spec.Name,
-          Name: channel.Spec.Name,
-          Type: channel.Spec.Type,
-          Sends: sendsText(channel),
-          Open: String(channel.Open),
-          Muted: channel.MutedUntil ? `for ${timeText(parseTime(channel.MutedUntil) - nowMs)}` : 'no',
-          Outcome: outcomeText(channel, nowMs),
-        }),
-      ),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    table: '{{.Name}}\t{{.Type}}\t{{.Sends}}\t{{.Open}}\t{{.Muted}}\t{{.Outcome}}',
+    headers: { Name: 'NAME', Type: 'TYPE', Sends: 'SENDS', Open: 'OPEN', Muted: 'MUTED', Outcome: 'LAST OUTCOME' },
+    rows: all.map((channel) =>
+      row('*swarmd.Channel', {
+        ID: channel.Spec.Name,
+        Name: channel.Spec.Name,
+        Type: channel.Spec.Type,
+        Sends: sendsText(channel),
+        Open: String(channel.Open),
+        Muted: channel.MutedUntil ? `for ${timeText(parseTime(channel.MutedUntil) - nowMs)}` : 'no',
+        Outcome: outcomeText(channel, nowMs),
+      }),
+    ),
+  })
 }
 
 const timeText = (durationMs: number): string => humanDuration(Math.max(0, durationMs)).toLowerCase()

@@ -21,8 +21,8 @@ import {
   quietFlag,
   textType,
 } from '../line/flags.ts'
-import { goTimeText, inspect, sortedPairs } from '../output/inspect.ts'
-import { joinLabels, type Listing, renderListing, row } from '../output/listing.ts'
+import { goTimeText, inspect, labelLines } from '../output/inspect.ts'
+import { joinLabels, type Listing, printListing, row } from '../output/listing.ts'
 import type { StructShape } from '../output/shapes/shape.ts'
 import { configShape, secretShape } from '../output/shapes/swarm.ts'
 import { refuseFormatAfterPretty, removeAll, warnAboutLabels } from './shared.ts'
@@ -46,14 +46,12 @@ async function list(kind: PayloadKind, context: Context, flags: Flags): Promise<
   const objects = await listed(kind, context, flags)
   objects.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
   const quiet = flags.on('quiet')
-  context.stdout.write(
-    renderListing({
-      ...kind.listing,
-      format: flags.text('format') || (quiet ? '' : (kind.defaultFormat(context) ?? '')),
-      quiet,
-      rows: objects.map((object) => payloadRow(kind, object, context.clock.wallMs())),
-    }),
-  )
+  printListing(context, {
+    ...kind.listing,
+    format: flags.text('format') || (quiet ? '' : (kind.defaultFormat(context) ?? '')),
+    quiet,
+    rows: objects.map((object) => payloadRow(kind, object, context.clock.wallMs())),
+  })
 }
 
 /**
@@ -225,19 +223,15 @@ export const secretCommands = payloadCommands({
     headers: { ID: 'ID', Name: 'NAME', Driver: 'DRIVER', CreatedAt: 'CREATED', UpdatedAt: 'UPDATED', Labels: 'LABELS' },
   },
   defaultFormat: (context) => context.config.secretFormat,
-  pretty: (secret) => {
-    const labels = sortedPairs(secret.Spec.Labels)
-    return [
+  pretty: (secret) =>
+    [
       `ID:              ${secret.ID}`,
       `Name:              ${secret.Spec.Name ?? ''}`,
-      ...(labels.length > 0
-        ? ['Labels:', ...labels.map(([key, value]) => ` - ${key}${value ? `=${value}` : ''}`)]
-        : []),
+      ...labelLines('Labels:', secret.Spec.Labels),
       `Driver:            ${secret.Spec.Driver?.Name ?? ''}`,
       `Created at:        ${goTimeText(secret.CreatedAt)}`,
       `Updated at:        ${goTimeText(secret.UpdatedAt)}`,
-    ].join('\n')
-  },
+    ].join('\n'),
 })
 
 export const configCommands = payloadCommands({
@@ -249,18 +243,14 @@ export const configCommands = payloadCommands({
     headers: { ID: 'ID', Name: 'NAME', CreatedAt: 'CREATED', UpdatedAt: 'UPDATED', Labels: 'LABELS' },
   },
   defaultFormat: (context) => context.config.configFormat,
-  pretty: (config) => {
-    const labels = sortedPairs(config.Spec.Labels)
-    return [
+  pretty: (config) =>
+    [
       `ID:\t\t\t${config.ID}`,
       `Name:\t\t\t${config.Spec.Name ?? ''}`,
-      ...(labels.length > 0
-        ? ['Labels:', ...labels.map(([key, value]) => ` - ${key}${value ? `=${value}` : ''}`)]
-        : []),
+      ...labelLines('Labels:', config.Spec.Labels),
       `Created at:            \t${goTimeText(config.CreatedAt)}`,
       `Updated at:            \t${goTimeText(config.UpdatedAt)}`,
       'Data:',
       Buffer.from(config.Spec.Data ?? '', 'base64').toString(),
-    ].join('\n')
-  },
+    ].join('\n'),
 })

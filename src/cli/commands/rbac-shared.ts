@@ -6,7 +6,7 @@ import { humanDuration } from '../../lib/go-text/units.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
 import { type ApiClient, isUnknownRoute } from '../docker/client.ts'
-import { CliError } from '../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 
 /** A user's stacks as a table cell. "(all)" and "(none)" cannot be mistaken for stack names. */
@@ -45,12 +45,9 @@ export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promis
 /** Warns about unreachable managers, which have not yet learned that a right was revoked. */
 export async function warnOfUnreachableManagers(context: Context): Promise<void> {
   const client = await context.client()
-  const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes').catch((error: unknown) => {
-    // An error is ignored, because the caller may have just revoked their own access.
-    if (error instanceof CliError) return []
-    throw error
-  })
-  const names = nodes
+  // An error is ignored, because the caller may have just revoked their own access.
+  const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes').catch(ignoreCliError)
+  const names = (nodes ?? [])
     .filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'unreachable')
     .map(({ ID, Description }) => Description?.Hostname ?? ID)
   if (names.length === 0) return

@@ -4,11 +4,12 @@
 import type { RebalancePlanJson, RebalanceRequestJson, RebalanceStatusJson } from '../../api/rebalance.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import type { Command, Context } from '../command.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { reference } from '../docker/names.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
-import { CliError } from '../line/cli-error.ts'
+import { CliError, collectErrors } from '../line/cli-error.ts'
 import { type Flag, type Flags, formatFlag, switchType, uintType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { renderListing, row } from '../output/listing.ts'
@@ -49,16 +50,10 @@ async function rebalanceNodes(context: Context, flags: Flags, refs: readonly str
 }
 
 async function stop(context: Context, client: ApiClient, services: readonly string[]): Promise<void> {
-  const errors: string[] = []
-  for (const service of services) {
-    try {
-      await client.text('POST', `${PATH}/stop`, { body: { Services: [service] } })
-      context.stdout.write(`${service}\n`)
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      errors.push(error.message)
-    }
-  }
+  const errors = await collectErrors(services, async (service) => {
+    await client.text('POST', `${PATH}/stop`, { body: { Services: [service] } })
+    context.stdout.write(`${service}\n`)
+  })
   if (errors.length > 0) throw new CliError(errors.join('\n'))
 }
 
@@ -90,18 +85,11 @@ function moveTable({ Moves }: RebalancePlanJson, format: string): string {
   const sorted = [...Moves].sort((a, b) => compareNatural(a.Task, b.Task))
   return renderListing({
     format,
-    quiet: false,
     table: TABLE,
     headers: HEADERS,
     rows: sorted.map(({ Service, Task, TaskID, From, To, Order, Reason }) => {
-      const fields = {
-        Service,
-        Task,
-        TaskID: TaskID.slice(0, 12),
-        From: From.Hostname || From.ID,
-        To: To.Hostname || To.ID,
-      }
-      return row('*service.rebalanceContext', { ...fields, Order, Reason })
+      const nodes = { From: From.Hostname || From.ID, To: To.Hostname || To.ID }
+      return row('*service.rebalanceContext', { Service, Task, TaskID: TaskID.slice(0, 12), ...nodes, Order, Reason })
     }),
   })
 }
@@ -112,7 +100,7 @@ function summary({ Moves, Services, AtOnce, Excluded, Begun }: RebalancePlanJson
     if (even === 0) return 'Nothing to move.'
     return `Nothing to move: ${even === 1 ? 'the service is' : `${even} services are`} spread as evenly as can be.`
   }
-  const moves = Moves.length === 1 ? '1 task' : `${Moves.length} tasks`
+  const moves = countText(Moves.length, 'task')
   if (dryRun) return `${moves} would be moved, ${AtOnce} at a time. Nothing was changed.`
   const missed = new Set(Moves.map(({ ServiceID }) => ServiceID)).size - Begun.length
   return `${moves} to move, ${AtOnce} at a time.${missed > 0 ? ` ${missed} of the services changed meanwhile and are left as they are.` : ''}`

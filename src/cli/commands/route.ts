@@ -21,7 +21,7 @@ import { convertService } from '../compose/convert-service.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type Flags, formatFlag, inspectFormatFlag, parsed, quietFlag, switchType, textType } from '../line/flags.ts'
 import { inspect } from '../output/inspect.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct } from '../output/shapes/shape.ts'
 import { routeRenewCommand } from './route-renew.ts'
 import { checkTail, sinceSeconds } from './service/logs.ts'
@@ -60,15 +60,12 @@ async function list(context: Context, flags: Flags): Promise<void> {
     }),
   )
   const columns = ['URL', 'Service', 'Port', 'Tasks', 'Issuer', 'Expires', 'Problem']
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format') || (flags.on('quiet') ? '{{.URL}}' : ''),
-      quiet: false,
-      table: columns.map((name) => `{{.${name}}}`).join('\t'),
-      headers: Object.fromEntries([...columns, 'Options'].map((name) => [name, name.toUpperCase()])),
-      rows,
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format') || (flags.on('quiet') ? '{{.URL}}' : ''),
+    table: columns.map((name) => `{{.${name}}}`).join('\t'),
+    headers: Object.fromEntries([...columns, 'Options'].map((name) => [name, name.toUpperCase()])),
+    rows,
+  })
 }
 
 async function inspectRoutes(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
@@ -133,19 +130,8 @@ async function printLogs(context: Context, flags: Flags, [of = '']: readonly str
 function textLine(entry: AccessEntry & { readonly Node: string }): string {
   const { Time, Node, Client, User, Method, Host, URI, Status, Bytes, DurationMs, Service, UserAgent } = entry
   const time = Time.replace(/(\.\d{3})\d+/, '$1')
-  const words = [
-    time,
-    Node,
-    Service,
-    Client,
-    User,
-    Method,
-    Host,
-    URI,
-    `${Status}`,
-    `${Bytes}B`,
-    `${DurationMs.toFixed(1)}ms`,
-  ]
+  const request = [time, Node, Service, Client, User, Method, Host, URI]
+  const words = [...request, `${Status}`, `${Bytes}B`, `${DurationMs.toFixed(1)}ms`]
   return `${words.map((word) => word.replace(/[\s"\\]/g, escapeUnits) || '-').join(' ')} ${JSON.stringify(UserAgent)}`
 }
 
@@ -221,15 +207,12 @@ async function importRoutes(context: Context, flags: Flags): Promise<void> {
     )
   })
   problems.push(...new Set(guardGaps(named).map(({ text }) => text)))
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: false,
-      table: '{{.URL}}\t{{.Service}}\t{{.Port}}\t{{.Options}}',
-      headers: { URL: 'URL', Service: 'SERVICE', Port: 'PORT', Options: 'OPTIONS' },
-      rows,
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    table: '{{.URL}}\t{{.Service}}\t{{.Port}}\t{{.Options}}',
+    headers: { URL: 'URL', Service: 'SERVICE', Port: 'PORT', Options: 'OPTIONS' },
+    rows,
+  })
   for (const { name, spec } of services)
     for (const advice of traefikFrontAdvice(spec.TaskTemplate?.ContainerSpec ?? {}))
       context.stderr.write(`service ${name}: ${advice}\n`)

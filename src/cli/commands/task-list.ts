@@ -11,7 +11,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
 import type { NameResolver } from '../docker/names.ts'
 import { displayImage } from '../docker/reference.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { capitalize, ellipsis } from '../output/table.ts'
 import { type FailedTask, lastFailed, lastLines } from './last-lines.ts'
 
@@ -54,28 +54,26 @@ export async function printTasks(
     const node = await names.node(task.NodeID ?? '')
     rows.push(taskRow(task, { name: shown, node, spec }, context.clock.wallMs(), options.truncate))
   }
-  context.stdout.write(
-    renderListing({
-      format,
-      quiet: options.quiet,
-      table: '{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Reason}}\t{{.Ports}}',
-      raw: 'id: {{.ID}}\\nname: {{.Name}}\\nimage: {{.Image}}\\nnode: {{.Node}}\\ndesired_state: {{.DesiredState}}\\ncurrent_state: {{.CurrentState}}\\nerror: {{.Error}}\\nports: {{.Ports}}\\n',
-      quietRaw: 'id: {{.ID}}',
-      headers: {
-        ID: 'ID',
-        Name: 'NAME',
-        Image: 'IMAGE',
-        Node: 'NODE',
-        DesiredState: 'DESIRED STATE',
-        CurrentState: 'CURRENT STATE',
-        Error: 'ERROR',
-        Cause: 'CAUSE',
-        Reason: 'ERROR',
-        Ports: 'PORTS',
-      },
-      rows,
-    }),
-  )
+  printListing(context, {
+    format,
+    quiet: options.quiet,
+    table: '{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Reason}}\t{{.Ports}}',
+    raw: 'id: {{.ID}}\\nname: {{.Name}}\\nimage: {{.Image}}\\nnode: {{.Node}}\\ndesired_state: {{.DesiredState}}\\ncurrent_state: {{.CurrentState}}\\nerror: {{.Error}}\\nports: {{.Ports}}\\n',
+    quietRaw: 'id: {{.ID}}',
+    headers: {
+      ID: 'ID',
+      Name: 'NAME',
+      Image: 'IMAGE',
+      Node: 'NODE',
+      DesiredState: 'DESIRED STATE',
+      CurrentState: 'CURRENT STATE',
+      Error: 'ERROR',
+      Cause: 'CAUSE',
+      Reason: 'ERROR',
+      Ports: 'PORTS',
+    },
+    rows,
+  })
   // Log lines of failed tasks are only for human readers. They go to stderr, so that stdout contains only the table.
   if (format !== '' || options.quiet || (options.truncate && !context.stdout.isTTY)) return
   const said = options.truncate ? '' : tasks.map(({ Status }) => causeLine(Status.Cause, 'with-output')).join('\n')

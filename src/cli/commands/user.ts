@@ -24,7 +24,7 @@ import {
   textType,
 } from '../line/flags.ts'
 import { inspect } from '../output/inspect.ts'
-import { renderListing, row } from '../output/listing.ts'
+import { printListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct, time } from '../output/shapes/shape.ts'
 import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './rbac-shared.ts'
 import { removeEach } from './shared.ts'
@@ -98,24 +98,22 @@ const asStored = (spec: UserSpecJson): RightsJson => rightsJson(rightsFromJson(s
 async function list(context: Context, flags: Flags): Promise<void> {
   const users = JSON.parse(await ask(context, 'GET', PATH)) as readonly UserJson[]
   const nowMs = context.clock.wallMs()
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: flags.on('quiet'),
-      table: '{{.Name}}\t{{.Role}}\t{{.Stacks}}\t{{.Logs}}\t{{.Access}}',
-      headers: { Name: 'NAME', Role: 'ROLE', Stacks: 'STACKS', Logs: 'LOGS', Access: 'ACCESS' },
-      rows: users.map(({ Spec, Certificate }) =>
-        row('*swarmd.User', {
-          ID: Spec.Name,
-          Name: Spec.Name,
-          Role: Spec.Role,
-          Stacks: stacksText(asStored(Spec)),
-          Logs: may({ role: Spec.Role, logs: Spec.Logs }, 'logs') ? 'yes' : 'no',
-          Access: Certificate ? accessText(Certificate.State, Certificate.Until, nowMs) : 'no certificate',
-        }),
-      ),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    table: '{{.Name}}\t{{.Role}}\t{{.Stacks}}\t{{.Logs}}\t{{.Access}}',
+    headers: { Name: 'NAME', Role: 'ROLE', Stacks: 'STACKS', Logs: 'LOGS', Access: 'ACCESS' },
+    rows: users.map(({ Spec, Certificate }) =>
+      row('*swarmd.User', {
+        ID: Spec.Name,
+        Name: Spec.Name,
+        Role: Spec.Role,
+        Stacks: stacksText(asStored(Spec)),
+        Logs: may({ role: Spec.Role, logs: Spec.Logs }, 'logs') ? 'yes' : 'no',
+        Access: Certificate ? accessText(Certificate.State, Certificate.Until, nowMs) : 'no certificate',
+      }),
+    ),
+  })
 }
 
 async function remove(context: Context, _flags: Flags, names: readonly string[]): Promise<void> {
@@ -131,7 +129,7 @@ async function whoami(context: Context, flags: Flags): Promise<void> {
   if (format !== '') {
     const headers = Object.fromEntries(Object.keys(fields).map((field) => [field, field.toUpperCase()]))
     const table = '{{.Name}}\t{{.Role}}\t{{.Stacks}}'
-    context.stdout.write(renderListing({ format, quiet: false, table, headers, rows: [row('*swarmd.Caller', fields)] }))
+    printListing(context, { format, table, headers, rows: [row('*swarmd.Caller', fields)] })
     return
   }
   const lines = [

@@ -184,10 +184,8 @@ function hostsToList(node: Node): Node {
     ),
   )
   lines.sort((a, b) => compareText(a.line, b.line))
-  return listNode(
-    node,
-    lines.map(({ line, at }) => scalarNode(line, at)),
-  )
+  const items = lines.map(({ line, at }) => scalarNode(line, at))
+  return listNode(node, items)
 }
 
 const hostLine = (host: string, address: string) => `${host}:${address.replace(/^\[(.+)\]$/, '$1')}`

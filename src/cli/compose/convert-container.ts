@@ -131,17 +131,11 @@ function namespace(
 ): string | undefined {
   const value = service[key]
   if (value === undefined || value === '') return undefined
-  if (/^(?:service|container):/.test(value)) {
-    throw new ComposeError(
-      service.keyAt.get(key) ?? service.at,
-      `${key}: ${quote(value)} cannot be: tasks of services may run on different nodes`,
-    )
-  }
   if (known.includes(value)) return value
-  throw new ComposeError(
-    service.keyAt.get(key) ?? service.at,
-    `${key}: invalid value ${quote(value)}: must be ${known.join(' or ')}`,
-  )
+  const problem = /^(?:service|container):/.test(value)
+    ? `${quote(value)} cannot be: tasks of services may run on different nodes`
+    : `invalid value ${quote(value)}: must be ${known.join(' or ')}`
+  throw new ComposeError(service.keyAt.get(key) ?? service.at, `${key}: ${problem}`)
 }
 
 function swap(service: ServiceModel): string | undefined {

@@ -18,6 +18,7 @@ import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { cut, ValueError } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { effectiveCapabilities } from '../capabilities.ts'
 import { addressLabels, publishedPorts } from './convert-addresses.ts'
 import { extraLabels, tmpfsMounts } from './convert-container.ts'
 import { convertMount } from './convert-mount.ts'
@@ -47,21 +48,17 @@ export interface NamedSpec {
 
 /** @throws {ComposeError} if a setting cannot be converted */
 export function convertService(stack: string, name: string, service: ServiceModel, compose: ComposeModel): NamedSpec {
-  const explain = <T>(make: () => T): T => {
-    try {
-      return make()
-    } catch (error) {
-      if (error instanceof ComposeError) throw new ComposeError(error.at, `service ${name}: ${error.reason}`)
-      if (error instanceof ValueError) throw new ComposeError(service.at, `service ${name}: ${error.message}`)
-      throw error
-    }
+  try {
+    return convert(stack, name, service, compose)
+  } catch (error) {
+    if (error instanceof ComposeError) throw new ComposeError(error.at, `service ${name}: ${error.reason}`)
+    if (error instanceof ValueError) throw new ComposeError(service.at, `service ${name}: ${error.message}`)
+    throw error
   }
-  return explain(() => convert(stack, name, service, compose))
 }
 
 function convert(stack: string, name: string, service: ServiceModel, compose: ComposeModel): NamedSpec {
   const deploy: DeployModel = service.deploy ?? {}
-  const [capAdd, capDrop] = capabilities(service.cap_add ?? [], service.cap_drop ?? [])
   const hosts = (service.extra_hosts ?? []).map((line) => {
     const at = line.indexOf(':')
     return `${line.slice(at + 1)} ${line.slice(0, at)}`
@@ -98,8 +95,7 @@ function convert(stack: string, name: string, service: ServiceModel, compose: Co
     Isolation: service.isolation || undefined,
     Init: service.init,
     Sysctls: service.sysctls?.size ? Object.fromEntries(service.sysctls) : undefined,
-    CapabilityAdd: nonEmpty(capAdd),
-    CapabilityDrop: nonEmpty(capDrop),
+    ...effectiveCapabilities(service.cap_add ?? [], service.cap_drop ?? []),
     Ulimits: nonEmpty(ulimits(service)),
     OomScoreAdj: service.oom_score_adj || undefined,
   })
@@ -151,34 +147,11 @@ function convert(stack: string, name: string, service: ServiceModel, compose: Co
   }
 }
 
-/**
- * Returns the added and the dropped capabilities, in upper case with CAP_. A capability in both lists is added. ALL
- * replaces all other names in its list.
- */
-function capabilities(add: readonly string[], drop: readonly string[]): readonly [string[], string[]] {
-  const normal = (names: readonly string[]): ReadonlySet<string> => {
-    const all = new Set(
-      names.map((name) => {
-        const upper = name.trim().toUpperCase()
-        return upper === 'ALL' || upper === 'RESET' || upper.startsWith('CAP_') ? upper : `CAP_${upper}`
-      }),
-    )
-    return all.has('ALL') ? new Set(['ALL']) : all
-  }
-  const [added, dropped] = [normal(add), normal(drop)]
-  const real = (names: Iterable<string>) => [...names].filter((name) => name !== 'RESET').sort(compareText)
-  return [real(added), real([...dropped].filter((name) => !added.has(name)))]
-}
-
 function privileges(service: ServiceModel): Privileges {
   const spec = service.credential_spec ?? {}
-  const used = (
-    [
-      ['Config', spec.config],
-      ['File', spec.file],
-      ['Registry', spec.registry],
-    ] as const
-  ).flatMap(([name, value]) => (value ? [[name, value] as const] : []))
+  const used = Object.entries({ Config: spec.config, File: spec.file, Registry: spec.registry }).filter(
+    ([, value]) => value,
+  )
   const names = used.map(([name]) => `"${name}"`)
   if (names.length === 2)
     throw new ValueError(`invalid credential spec: cannot specify both ${names[0]} and ${names[1]}`)

@@ -64,6 +64,17 @@ export function readDotEnv(path: string, lookup: Lookup, size: StackSize): Reado
   return variables
 }
 
+/**
+ * Adds the variables of the `.env` files at `paths` to those of `outer`, which take precedence.
+ * @throws {ValueError}
+ */
+export function withDotEnv(outer: Lookup, paths: readonly string[], size: StackSize): Lookup {
+  const found = new Map<string, string>()
+  const lookup: Lookup = (name) => outer(name) ?? found.get(name)
+  for (const path of paths) for (const [name, value] of readDotEnv(path, lookup, size)) found.set(name, value)
+  return lookup
+}
+
 interface WrittenValue {
   /** The quote character around the value; '' if there is none. */
   readonly quote: string

@@ -10,17 +10,17 @@ export function compact<T extends object>(values: { readonly [K in keyof T]: T[K
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as T
 }
 
-export function given(map: MapNode | undefined, key: string): Node | undefined {
-  const node = map && field(map, key)
+export function given(map: Node | undefined, key: string): Node | undefined {
+  const node = map?.kind === 'map' ? field(map, key) : undefined
   return node && !isNull(node) ? node : undefined
 }
 
-export function mapIn(map: MapNode | undefined, key: string): MapNode | undefined {
+export function mapIn(map: Node | undefined, key: string): MapNode | undefined {
   const node = given(map, key)
   return node?.kind === 'map' ? node : undefined
 }
 
-export function itemsIn(map: MapNode | undefined, key: string): readonly Node[] | undefined {
+export function itemsIn(map: Node | undefined, key: string): readonly Node[] | undefined {
   const node = given(map, key)
   return node?.kind === 'list' ? node.items : undefined
 }
@@ -29,23 +29,23 @@ export function textOf(node: Node): string {
   return node.kind === 'scalar' ? scalarText(node) : ''
 }
 
-export function text(map: MapNode | undefined, key: string): string | undefined {
+export function text(map: Node | undefined, key: string): string | undefined {
   const node = given(map, key)
   return node && textOf(node)
 }
 
-export function bool(map: MapNode | undefined, key: string): boolean | undefined {
+export function bool(map: Node | undefined, key: string): boolean | undefined {
   const node = given(map, key)
   return node?.kind === 'scalar' && typeof node.value === 'boolean' ? node.value : undefined
 }
 
-export function number(map: MapNode | undefined, key: string): number | undefined {
+export function number(map: Node | undefined, key: string): number | undefined {
   const node = given(map, key)
   return node?.kind === 'scalar' && node.value !== null ? Number(node.value) : undefined
 }
 
 /** The permissions of a file. canonical.ts has already converted octal texts. */
-export function fileMode(map: MapNode | undefined, key: string): number | undefined {
+export function fileMode(map: Node | undefined, key: string): number | undefined {
   const value = count(map, key)
   if (value !== undefined && value > 0o7777) {
     throw new ComposeError(given(map, key)!.at, `invalid ${key}: ${value}: permissions are at most 07777, in octal`)
@@ -54,7 +54,7 @@ export function fileMode(map: MapNode | undefined, key: string): number | undefi
 }
 
 /** A whole number that is not negative. @throws {ComposeError} for any other number */
-export function count(map: MapNode | undefined, key: string): number | undefined {
+export function count(map: Node | undefined, key: string): number | undefined {
   const value = number(map, key)
   if (value !== undefined && (value < 0 || !Number.isInteger(value))) {
     throw new ComposeError(given(map, key)!.at, `${key} must be a whole number, not below 0: ${value}`)
@@ -62,41 +62,41 @@ export function count(map: MapNode | undefined, key: string): number | undefined
   return value
 }
 
-export function texts(map: MapNode | undefined, key: string): Texts | undefined {
+export function texts(map: Node | undefined, key: string): Texts | undefined {
   return itemsIn(map, key)?.map(textOf)
 }
 
 /** A list of strings. A single string becomes a list with one item. */
-export function textOrTexts(map: MapNode | undefined, key: string): Texts | undefined {
+export function textOrTexts(map: Node | undefined, key: string): Texts | undefined {
   const node = given(map, key)
   return node?.kind === 'scalar' ? [textOf(node)] : texts(map, key)
 }
 
 /** A list of words. A single string is split into words like in a shell. */
-export function command(map: MapNode | undefined, key: string): Texts | undefined {
+export function command(map: Node | undefined, key: string): Texts | undefined {
   const node = given(map, key)
   if (node?.kind !== 'scalar') return texts(map, key)
   return located(node, () => splitWords(textOf(node)))
 }
 
-export function duration(map: MapNode | undefined, key: string): number | undefined {
+export function duration(map: Node | undefined, key: string): number | undefined {
   const node = given(map, key)
   return node && located(node, () => parseDuration(textOf(node)))
 }
 
-export function bytes(map: MapNode | undefined, key: string): number | undefined {
+export function bytes(map: Node | undefined, key: string): number | undefined {
   const node = given(map, key)
   return node && located(node, () => parseBytes(textOf(node)))
 }
 
 /** A mapping or a list of KEY=VALUE. A key without a value gets ''. */
-export function dictionary(map: MapNode | undefined, key: string): Dictionary | undefined {
+export function dictionary(map: Node | undefined, key: string): Dictionary | undefined {
   const pairs = environment(map, key)
   return pairs && new Map([...pairs].map(([name, value]) => [name, value ?? '']))
 }
 
 /** A mapping or a list of KEY=VALUE. A key without a value gets null. */
-export function environment(map: MapNode | undefined, key: string): Environment | undefined {
+export function environment(map: Node | undefined, key: string): Environment | undefined {
   const node = given(map, key)
   if (node?.kind === 'map') {
     return new Map(

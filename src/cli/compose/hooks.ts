@@ -46,8 +46,7 @@ export function loadHooks(
   phase: HookPhase,
   { lookup, size }: LoadOptions,
 ): readonly HookModel[] | undefined {
-  return read.itemsIn(service, phase)?.map((item) => {
-    const step = item.kind === 'map' ? item : undefined
+  return read.itemsIn(service, phase)?.map((step) => {
     // As in the service's environment, a variable without a value gets its value from swarmctl's environment.
     const variables = [...(read.environment(step, 'environment') ?? [])].map(
       ([name, value]) => [name, value ?? size.counting(lookup)(name) ?? null] as const,

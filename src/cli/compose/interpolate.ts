@@ -102,13 +102,8 @@ class Substitution {
 
   #word(isUsed: boolean): string {
     if (this.#depth === LIMITS.nesting) throw new ValueError(`more than ${LIMITS.nesting} levels of nested variables`)
-    const inner = isUsed
-      ? new Substitution(this.#text, this.#lookup, this.#onUnset)
-      : new Substitution(
-          this.#text,
-          () => 'unused',
-          () => {},
-        )
+    const lookup = isUsed ? this.#lookup : () => 'unused'
+    const inner = new Substitution(this.#text, lookup, isUsed ? this.#onUnset : () => {})
     inner.#at = this.#at
     inner.#depth = this.#depth + 1
     const word = inner.#until('}')

@@ -49,9 +49,8 @@ export function isRemoteContext(context: string): boolean {
 }
 
 function secret(node: Node): { readonly source: string; readonly id: string } {
-  const map = node.kind === 'map' ? node : undefined
-  const source = text(map, 'source') ?? textOf(node)
-  return { source, id: text(map, 'target') || source }
+  const source = text(node, 'source') ?? textOf(node)
+  return { source, id: text(node, 'target') || source }
 }
 
 function ulimit(node: Node): string {

@@ -33,9 +33,7 @@ export function deploy(map: MapNode | undefined): DeployModel | undefined {
       placement &&
       compact({
         constraints: texts(placement, 'constraints'),
-        preferences: itemsIn(placement, 'preferences')?.map((item) =>
-          compact({ spread: item.kind === 'map' ? text(item, 'spread') : undefined }),
-        ),
+        preferences: itemsIn(placement, 'preferences')?.map((item) => compact({ spread: text(item, 'spread') })),
         max_replicas_per_node: count(placement, 'max_replicas_per_node'),
       }),
     endpoint_mode: text(map, 'endpoint_mode'),
@@ -65,7 +63,7 @@ function resource(map: MapNode | undefined): ResourceModel | undefined {
       pids: number(map, 'pids'),
       devices: deviceRequests(map, 'devices'),
       generic_resources: itemsIn(map, 'generic_resources')?.map((item) => {
-        const discrete = item.kind === 'map' ? mapIn(item, 'discrete_resource_spec') : undefined
+        const discrete = mapIn(item, 'discrete_resource_spec')
         return compact({
           discrete_resource_spec:
             discrete && compact({ kind: text(discrete, 'kind'), value: number(discrete, 'value') }),
@@ -76,15 +74,14 @@ function resource(map: MapNode | undefined): ResourceModel | undefined {
 }
 
 export function deviceRequests(map: MapNode | undefined, key: string): readonly DeviceRequestModel[] | undefined {
-  return itemsIn(map, key)?.map((item) => {
-    const one = item.kind === 'map' ? item : undefined
-    return compact<DeviceRequestModel>({
+  return itemsIn(map, key)?.map((one) =>
+    compact<DeviceRequestModel>({
       capabilities: texts(one, 'capabilities'),
       count: text(one, 'count'),
       device_ids: texts(one, 'device_ids'),
       driver: text(one, 'driver'),
       options: dictionary(one, 'options'),
-      at: item.at,
-    })
-  })
+      at: one.at,
+    }),
+  )
 }

@@ -3,7 +3,7 @@
 import { bool, compact, dictionary, extensions, given, itemsIn, mapIn, text } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
 import type { FileObjectModel, NetworkModel, VolumeModel } from './model.ts'
-import { ComposeError, type Entry, type MapNode } from './node.ts'
+import { ComposeError, type Entry, type MapNode, place } from './node.ts'
 import type { StackSize } from './stack-size.ts'
 
 export interface LoadOptions {
@@ -21,9 +21,8 @@ interface External {
 type Kind = 'network' | 'volume' | 'secret' | 'config'
 
 function external(kind: Kind, key: string, entry: Entry, warn: (message: string) => void): External {
-  const map = entry.node.kind === 'map' ? entry.node : undefined
-  const node = given(map, 'external')
-  const name = text(map, 'name')
+  const node = given(entry.node, 'external')
+  const name = text(entry.node, 'name')
   if (node?.kind === 'map') {
     const inner = text(node, 'name')
     if (inner && name && inner !== name) {
@@ -32,10 +31,7 @@ function external(kind: Kind, key: string, entry: Entry, warn: (message: string)
         `${kind} ${key}: ${kind}.external.name and ${kind}.name conflict; only use ${kind}.name`,
       )
     }
-    if (inner) {
-      const { file, line, column } = node.at
-      warn(`${file}:${line}:${column}: ${kind} ${key}: ${kind}.external.name is deprecated in favor of ${kind}.name`)
-    }
+    if (inner) warn(`${place(node.at)}: ${kind} ${key}: ${kind}.external.name is deprecated in favor of ${kind}.name`)
     return { external: true, name: inner || name || key }
   }
   const isExternal = node?.kind === 'scalar' && node.value === true
@@ -53,15 +49,14 @@ export function loadNetwork(key: string, entry: Entry, { warn }: LoadOptions): N
       ipam &&
       compact({
         driver: text(ipam, 'driver'),
-        config: itemsIn(ipam, 'config')?.map((item) => {
-          const pool = item.kind === 'map' ? item : undefined
-          return compact({
+        config: itemsIn(ipam, 'config')?.map((pool) =>
+          compact({
             subnet: text(pool, 'subnet'),
             ip_range: text(pool, 'ip_range'),
             gateway: text(pool, 'gateway'),
             aux_addresses: dictionary(pool, 'aux_addresses'),
-          })
-        }),
+          }),
+        ),
         options: dictionary(ipam, 'options'),
       }),
     internal: bool(map, 'internal'),

@@ -151,17 +151,16 @@ function commandOf(map: MapNode, { warn }: LoadOptions): Texts | undefined {
 }
 
 function envFiles(map: MapNode): readonly EnvFileModel[] | undefined {
-  return itemsIn(map, 'env_file')?.map((item) => {
-    const file = item.kind === 'map' ? item : undefined
-    return compact<EnvFileModel>({
+  return itemsIn(map, 'env_file')?.map((file) =>
+    compact<EnvFileModel>({
       path: text(file, 'path') ?? '',
       from: text(file, 'from') ?? '',
       format: text(file, 'format'),
       required: bool(file, 'required'),
       isPlain: bool(file, 'plain') ?? false,
-      at: item.at,
-    })
-  })
+      at: file.at,
+    }),
+  )
 }
 
 /**
@@ -199,27 +198,23 @@ function dependencies(map: MapNode | undefined): ReadonlyMap<string, DependencyM
   if (!map) return undefined
   return new Map(
     [...map.entries].map(([name, { node, keyAt }]) => {
-      const one = node.kind === 'map' ? node : undefined
-      const condition = (text(one, 'condition') ?? 'service_started') as DependencyModel['condition']
-      return [name, { condition, required: bool(one, 'required') ?? true, at: keyAt }]
+      const condition = (text(node, 'condition') ?? 'service_started') as DependencyModel['condition']
+      return [name, { condition, required: bool(node, 'required') ?? true, at: keyAt }]
     }),
   )
 }
 
 function blkio(map: MapNode | undefined): BlkioModel | undefined {
   const rates = (key: string) =>
-    itemsIn(map, key)?.map((item) => {
-      const one = item.kind === 'map' ? item : undefined
-      return { path: text(one, 'path') ?? '', rate: bytes(one, 'rate') ?? 0 }
-    })
+    itemsIn(map, key)?.map((one) => ({ path: text(one, 'path') ?? '', rate: bytes(one, 'rate') ?? 0 }))
   return (
     map &&
     compact<BlkioModel>({
       weight: number(map, 'weight'),
-      weight_device: itemsIn(map, 'weight_device')?.map((item) => {
-        const one = item.kind === 'map' ? item : undefined
-        return { path: text(one, 'path') ?? '', weight: number(one, 'weight') ?? 0 }
-      }),
+      weight_device: itemsIn(map, 'weight_device')?.map((one) => ({
+        path: text(one, 'path') ?? '',
+        weight: number(one, 'weight') ?? 0,
+      })),
       device_read_bps: rates('device_read_bps'),
       device_read_iops: rates('device_read_iops'),
       device_write_bps: rates('device_write_bps'),
@@ -286,19 +281,18 @@ function networks(service: MapNode): ServiceModel['networks'] {
   )
 }
 
-function port(node: Node): PortModel {
-  const map = node.kind === 'map' ? node : undefined
+function port(map: Node): PortModel {
   return compact<PortModel>({
     mode: text(map, 'mode'),
     host_ip: text(map, 'host_ip'),
     target: portNumber(map, 'target'),
     published: portNumber(map, 'published'),
     protocol: text(map, 'protocol'),
-    at: node.at,
+    at: map.at,
   })
 }
 
-function portNumber(map: MapNode | undefined, key: string): number | undefined {
+function portNumber(map: Node, key: string): number | undefined {
   const value = count(map, key)
   if (value !== undefined && value > 65535) {
     throw new ComposeError(given(map, key)!.at, `invalid ${key} port: ${value}: value out of range`)
@@ -318,8 +312,7 @@ function ulimits(map: MapNode | undefined): ReadonlyMap<string, UlimitModel> | u
   )
 }
 
-function volume(node: Node): VolumeMountModel {
-  const map = node.kind === 'map' ? node : undefined
+function volume(map: Node): VolumeMountModel {
   const [bind, volumeOptions, image] = [mapIn(map, 'bind'), mapIn(map, 'volume'), mapIn(map, 'image')]
   const [tmpfs, cluster] = [mapIn(map, 'tmpfs'), mapIn(map, 'cluster')]
   return compact<VolumeMountModel>({
@@ -345,6 +338,6 @@ function volume(node: Node): VolumeMountModel {
     image: image && compact({ subpath: text(image, 'subpath') }),
     tmpfs: tmpfs && compact({ size: bytes(tmpfs, 'size'), mode: fileMode(tmpfs, 'mode') }),
     cluster: cluster && {},
-    at: node.at,
+    at: map.at,
   })
 }

@@ -53,7 +53,7 @@ const developShape: Shape = map({ watch: list(ruleShape) }, extensible)
 export function loadWatch(name: string, { develop }: ServiceModel, environment: Environment): readonly WatchModel[] {
   if (!develop) return []
   validate(develop, developShape, ['services', name, 'develop'])
-  const items = read.itemsIn(develop.kind === 'map' ? develop : undefined, 'watch') ?? []
+  const items = read.itemsIn(develop, 'watch') ?? []
   if (items.length > LIMITS.watchRules) {
     throw new ComposeError(develop.at, `develop.watch has more than ${LIMITS.watchRules} rules`)
   }

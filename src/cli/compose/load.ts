@@ -7,7 +7,7 @@ import { orExplain } from '../line/cli-error.ts'
 import type { Environment } from '../line/flags.ts'
 import { fileShape } from './compose-keys.ts'
 import { dependencyWarnings } from './dependencies.ts'
-import { readDotEnv } from './env-file.ts'
+import { withDotEnv } from './env-file.ts'
 import { compact, extensions, mapIn, text } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
 import { type LoadOptions, loadFileObject, loadNetwork, loadVolume } from './load-objects.ts'
@@ -68,14 +68,7 @@ function variables({ environment, envFiles, directory }: LoadSettings, size: Sta
   const own: Lookup = (name) => (Object.hasOwn(environment, name) ? environment[name] : undefined)
   const implied = join(directory, '.env')
   const paths = envFiles.length > 0 ? envFiles : existsSync(implied) ? [implied] : []
-  const fromFiles = new Map<string, string>()
-  for (const path of paths) {
-    orExplain(() => {
-      for (const [name, value] of readDotEnv(path, (name) => own(name) ?? fromFiles.get(name), size))
-        fromFiles.set(name, value)
-    })
-  }
-  return (name) => own(name) ?? fromFiles.get(name)
+  return orExplain(() => withDotEnv(own, paths, size))
 }
 
 function modelOf(root: MapNode, options: LoadOptions): ComposeModel {

@@ -3,6 +3,8 @@
 // earlier ports with the same published port. A volume, secret or config replaces the earlier one with the same target.
 // `!override` replaces the whole value, and `!reset` removes it.
 
+import { compareText } from '../../lib/text/compare-text.ts'
+import { text } from './fields.ts'
 import { field, isNull, type MapNode, type Node, scalarText } from './node.ts'
 import { identity } from './validate.ts'
 
@@ -50,20 +52,16 @@ const replace: Rule = (_, over) => over
  * Returns a rule that joins two lists and keeps only the last item with each key. The result is sorted by key, as in
  * docker.
  */
-function byKey(key: (item: MapNode) => string | number): Rule {
+function byKey(key: (item: MapNode) => string): Rule {
   return (base, over) => {
     if (base.kind !== 'list' || over.kind !== 'list') return over
     const keyed = [...base.items, ...over.items].map((item) => [item.kind === 'map' ? key(item) : '', item] as const)
-    const items = [...new Map(keyed)].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)).map(([, item]) => item)
+    const items = [...new Map(keyed)].sort(([a], [b]) => compareText(a, b)).map(([, item]) => item)
     return { ...over, items }
   }
 }
 
-const textAt = (item: MapNode, key: string): string => {
-  const node = field(item, key)
-  return node?.kind === 'scalar' ? scalarText(node) : ''
-}
-
+const textAt = (item: MapNode, key: string): string => text(item, key) ?? ''
 const fileTarget = byKey((item) => textAt(item, 'target') || textAt(item, 'source'))
 
 /**

@@ -5,13 +5,12 @@ import { existsSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
-import { ValueError } from '../../lib/go-text/strconv.ts'
 import { didYouMean } from '../../lib/text/suggest.ts'
 import { CliError } from '../line/cli-error.ts'
 import { readText } from '../line/text-file.ts'
-import { absolute, type CanonicalOptions, canonical } from './canonical.ts'
+import { absolute, canonical } from './canonical.ts'
 import { fileShape } from './compose-keys.ts'
-import { readDotEnv } from './env-file.ts'
+import { withDotEnv } from './env-file.ts'
 import { given, itemsIn, located, mapIn, textOf, textOrTexts } from './fields.ts'
 import { interpolate, type Lookup } from './interpolate.ts'
 import { mergeFiles, mergeObjects, mergeServices, withoutTags } from './merge.ts'
@@ -96,14 +95,7 @@ class Project {
     validate(filled, fileShape)
     const hasVolume = (name: string) =>
       [parsed.root, earlier].some((root) => mapIn(root, 'volumes')?.entries.has(name) ?? false)
-    const options: CanonicalOptions = {
-      directory,
-      projectDirectory,
-      lookup: size.counting(lookup),
-      warn,
-      hasVolume,
-      size,
-    }
+    const options = { directory, projectDirectory, lookup: size.counting(lookup), warn, hasVolume, size }
     return canonical(filled.kind === 'map' ? filled : parsed.root, fileShape, options)
   }
 
@@ -149,7 +141,9 @@ class Project {
     const given = map && textOrTexts(map, 'project_directory')?.[0]
     const own = given === undefined ? dirname(files[0]!.path) : absolute(directory, given)
     const envFiles = (map && textOrTexts(map, 'env_file'))?.map((path) => absolute(directory, path))
-    const inside = { directory: own, lookup: withEnvFiles(lookup, envFiles, own, item.at, this.#settings.size) }
+    const implied = join(own, '.env')
+    const dotEnvs = envFiles ?? (existsSync(implied) ? [implied] : [])
+    const inside = { directory: own, lookup: located(item, () => withDotEnv(lookup, dotEnvs, this.#settings.size)) }
     return this.#merged(files, inside, chain)
   }
 
@@ -249,32 +243,6 @@ function findFile(
   const shown = isAbsolute(path) || isAbsolute(by.name) || by.path === undefined ? whole : join(dirname(by.name), path)
   const isBeside = by.path !== undefined && dirname(by.path) === resolve(directory)
   return { name: isBeside ? shown : whole, path: whole }
-}
-
-/**
- * Adds the variables of `files` to those of `outer`, which take precedence. If `files` is undefined, `.env` in
- * `directory` is read instead.
- */
-function withEnvFiles(
-  outer: Lookup,
-  files: readonly string[] | undefined,
-  directory: string,
-  at: Position,
-  size: StackSize,
-): Lookup {
-  const implied = join(directory, '.env')
-  const paths = files ?? (existsSync(implied) ? [implied] : [])
-  const found = new Map<string, string>()
-  for (const path of paths) {
-    try {
-      for (const [name, value] of readDotEnv(path, (name) => outer(name) ?? found.get(name), size))
-        found.set(name, value)
-    } catch (error) {
-      if (error instanceof ValueError) throw new ComposeError(at, error.message)
-      throw error
-    }
-  }
-  return (name) => outer(name) ?? found.get(name)
 }
 
 /**

@@ -3,6 +3,7 @@
 
 import { commandHookKey, preStartKey } from './hooks.ts'
 import {
+  any,
   applied,
   bool,
   choice,
@@ -35,7 +36,6 @@ import {
   unheeded,
   uniqueTexts,
   unsupported,
-  whatever,
 } from './shape.ts'
 
 const LABEL = 'by a label of the service'
@@ -306,7 +306,7 @@ export const serviceShape: MapShape = map(
       dependencies,
       'the first tasks of the service wait until what it needs is started, healthy or completed (label io.swarmctl.depends-on)',
     ),
-    develop: unheeded(whatever, DEVELOP_REASON),
+    develop: unheeded(any, DEVELOP_REASON),
     device_cgroup_rules: applied(uniqueTexts, HOST),
     devices: applied(
       list(
@@ -384,7 +384,7 @@ export const serviceShape: MapShape = map(
     stdin_open: bool,
     stop_grace_period: duration,
     stop_signal: text,
-    storage_opt: applied(dict(whatever), LABEL),
+    storage_opt: applied(dict(any), LABEL),
     sysctls: pairs,
     tmpfs: applied(textOrList, 'a mount of type tmpfs; options other than size and mode by a label of the service'),
     tty: bool,

@@ -212,6 +212,3 @@ export const gpus = choice(
   { kind: 'scalar', types: ['string'], oneOf: ['all'] },
   list(map({ capabilities: uniqueTexts, ...deviceKeys }, extensible)),
 )
-
-/** For values whose type is not checked. */
-export const whatever = any

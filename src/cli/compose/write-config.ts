@@ -131,10 +131,7 @@ function dependencies(needed: NonNullable<ServiceModel['depends_on']>): YamlValu
     return [...needed.keys()]
   }
   return sorted(needed, ({ condition, required }) =>
-    entries([
-      ['condition', condition],
-      ['required', required ? undefined : false],
-    ]),
+    entries(Object.entries({ condition, required: required ? undefined : false })),
   )
 }
 
@@ -152,11 +149,7 @@ function writtenBuild(build: BuildModel): object {
 
 function envFile({ path, format, required, isPlain }: EnvFileModel): YamlValue {
   if (isPlain) return path
-  return entries([
-    ['path', path],
-    ['format', format],
-    ['required', required],
-  ])
+  return entries(Object.entries({ path, format, required }))
 }
 
 function attachment(network: object | null): YamlValue {

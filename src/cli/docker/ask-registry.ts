@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { connect as connectTls, rootCertificates, type SecureContextOptions } from 'node:tls'
 import { LIMITS } from '../../api/limits.ts'
 import { decodeLogin, type RegistryLogin } from '../../api/registry-login.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readStreamStart } from '../../lib/files/read-file.ts'
 import type { Clock } from '../../lib/time/clock.ts'
@@ -241,11 +242,7 @@ class RegistryReader {
 
 /** The fields of a JSON object; none for any other text. */
 function jsonOf(body: Buffer): Readonly<Record<string, unknown>> {
-  try {
-    return { ...(JSON.parse(body.toString('utf8')) as object) }
-  } catch {
-    return {}
-  }
+  return { ...(tryJson(body.toString('utf8')) as object | undefined) }
 }
 
 function bodyOf({ url, status, body }: Answer): Buffer {

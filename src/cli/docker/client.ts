@@ -26,6 +26,12 @@ export class DaemonError extends CliError {
   }
 }
 
+/** The answer to `GET /exec/{id}/json`. `ExitCode` is null until the engine knows it. */
+export interface ExecState {
+  readonly Running: boolean
+  readonly ExitCode: number | null
+}
+
 export interface ClientOptions {
   /** value of DOCKER_API_VERSION; if undefined, the client uses its own version or the daemon's, whichever is lower */
   readonly apiVersion: string | undefined
@@ -80,7 +86,7 @@ export class ApiClient {
    * rights.
    */
   #notHonoured(response: WholeAnswer): CliError {
-    if (response.statusCode !== 200) return refused(response, response.body.trim())
+    if (response.statusCode !== 200) return refused(response, response.body)
     return new CliError(
       `the daemon at ${this.#host} does not know --as, so nothing was sent: it is an older swarmd, or a Docker Engine`,
     )
@@ -106,15 +112,14 @@ export class ApiClient {
   async answer(method: string, path: string, options: RequestOptions = {}): Promise<WholeAnswer> {
     const answer = await this.#daemons.read(await this.#versioned(method, path, options))
     if (isSuccess(answer)) return answer
-    throw refused(answer, answer.body.trim())
+    throw refused(answer, answer.body)
   }
 
   /** The answer's body as a stream. @throws {DaemonError | ConnectionError} */
   async stream(method: string, path: string, options: RequestOptions = {}): Promise<IncomingMessage> {
     const response = (await this.#daemons.send(await this.#versioned(method, path, options))) as IncomingMessage
     if (isSuccess(response)) return response
-    const body = (await readAll(response)).trim()
-    throw refused(response, body)
+    throw refused(response, await readAll(response))
   }
 
   /**
@@ -124,8 +129,7 @@ export class ApiClient {
   async hijack(method: string, path: string, options: RequestOptions = {}): Promise<Duplex> {
     const answer = await this.#daemons.send({ ...(await this.#versioned(method, path, options)), upgrade: true })
     if (!(answer instanceof IncomingMessage)) return answer
-    const body = (await readAll(answer)).trim()
-    throw refused(answer, body)
+    throw refused(answer, await readAll(answer))
   }
 
   async #versioned(method: string, path: string, options: RequestOptions): Promise<ApiRequest> {
@@ -149,7 +153,7 @@ function isSuccess({ statusCode = 0 }: AnswerHead): boolean {
  */
 function refused(response: AnswerHead, body: string): DaemonError {
   const status = response.statusCode ?? 0
-  const message = daemonMessage(body, status, response)
+  const message = daemonMessage(body.trim(), status, response)
   const isEngines = isDockerEngine(String(response.headers.server))
   return new DaemonError(`Error response from daemon: ${isEngines ? message : ownCommands(message)}`, status)
 }
@@ -237,11 +241,12 @@ const engineSwarmNote = (host: string): string =>
  * undefined for an admin, and for a daemon that has no roles.
  */
 export async function restrictedRole(client: ApiClient): Promise<string | undefined> {
-  try {
-    const { Role } = await client.json<WhoamiJson>('GET', '/swarmd/whoami')
-    return Role === 'admin' ? undefined : Role
-  } catch (error) {
-    if (error instanceof DaemonError) return undefined
-    throw error
-  }
+  const who = await client.json<WhoamiJson>('GET', '/swarmd/whoami').catch(ignoreDaemonError)
+  return who?.Role === 'admin' ? undefined : who?.Role
+}
+
+/** A `catch` handler that turns any error answer of the daemon into undefined. */
+export function ignoreDaemonError(error: unknown): undefined {
+  if (error instanceof DaemonError) return undefined
+  throw error
 }

@@ -21,3 +21,23 @@ export function orExplain<T>(read: () => T): T {
     throw error
   }
 }
+
+/** Calls `work` for each item in turn, also after a CliError. @returns the messages of these errors */
+export async function collectErrors<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<string[]> {
+  const errors: string[] = []
+  for (const item of items) {
+    try {
+      await work(item)
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      errors.push(error.message)
+    }
+  }
+  return errors
+}
+
+/** A `catch` handler that turns a CliError into undefined, for a request whose answer is optional. */
+export function ignoreCliError(error: unknown): undefined {
+  if (error instanceof CliError) return undefined
+  throw error
+}

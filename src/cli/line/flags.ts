@@ -220,9 +220,9 @@ export class Flags {
   }
 
   /** The `filters` parameter of Docker's API: { label: { 'a=b': true } }. undefined if the user has given no filter. */
-  filters(name = 'filter'): Filters | undefined {
+  filters(): Filters | undefined {
     const filters: Record<string, Record<string, true>> = {}
-    for (const text of this.list(name)) {
+    for (const text of this.list('filter')) {
       if (text === '') continue
       const at = text.indexOf('=')
       const key = text.slice(0, at).trim().toLowerCase()
@@ -233,6 +233,11 @@ export class Flags {
 }
 
 export type Filters = Readonly<Record<string, Readonly<Record<string, true>>>>
+
+/** The values of one filter in the form of Docker's API: ["a", "b"] → { a: true, b: true } */
+export function anyOf(values: readonly string[]): Filters[string] {
+  return Object.fromEntries(values.map((value) => [value, true]))
+}
 
 /** ["a=1", "b"] → { a: "1", b: "" } */
 export function keyValues(list: readonly string[]): Record<string, string> {

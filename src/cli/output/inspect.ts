@@ -5,9 +5,9 @@ import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { GoStruct, printTime, type Value } from '../../lib/go-text/template/value.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Context } from '../command.ts'
-import { CliError } from '../line/cli-error.ts'
+import { CliError, collectErrors } from '../line/cli-error.ts'
 import { encodeJson, layoutJson } from './format/json.ts'
-import { type CompiledFormat, compileFormat } from './format/render.ts'
+import { compileFormat, explainTemplate } from './format/render.ts'
 import { decodeStruct, encode, fromJson, type StructShape } from './shapes/shape.ts'
 import { capitalize } from './table.ts'
 
@@ -30,16 +30,10 @@ export interface InspectOptions {
 /** @throws {CliError} with one line for each object that could not be read */
 export async function inspect(context: Context, options: InspectOptions): Promise<void> {
   const render = renderer(options)
-  const errors: string[] = []
   const parts: string[] = []
-  for (const ref of options.refs) {
-    try {
-      parts.push(render(await options.fetch(ref)))
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      errors.push(error.message)
-    }
-  }
+  const errors = await collectErrors(options.refs, async (ref) => {
+    parts.push(render(await options.fetch(ref)))
+  })
   context.stdout.write(assemble(options.format, parts))
   if (errors.length > 0) throw new CliError(errors.join('\n'))
 }
@@ -49,7 +43,7 @@ function renderer(options: InspectOptions): (text: string) => string {
   if (format === '' || format === 'json') {
     return (text) => (layout === 'daemon' ? text : encode(shape, JSON.parse(text), true))
   }
-  const template = compile(format, options.badFormatCode ?? 1)
+  const template = explainTemplate(() => compileFormat(format), options.badFormatCode)
   return (text) => {
     const json = JSON.parse(text) as Record<string, unknown>
     try {
@@ -60,21 +54,7 @@ function renderer(options: InspectOptions): (text: string) => string {
     }
     // The template may use a field that the daemon sent but docker's struct lacks. So try the template on the JSON
     // itself.
-    try {
-      return `${template.renderStrict(fromJson(json))}\n`
-    } catch (error) {
-      if (!(error instanceof TemplateError)) throw error
-      throw new CliError(`template parsing error: ${error.message}`)
-    }
-  }
-}
-
-function compile(format: string, exitCode: number): CompiledFormat {
-  try {
-    return compileFormat(format)
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`, exitCode)
+    return explainTemplate(() => `${template.renderStrict(fromJson(json))}\n`)
   }
 }
 
@@ -96,12 +76,7 @@ export function formatAnswer(typeName: string, answer: object, format: string, e
 
 /** @throws {CliError} with `exitCode` if the template is invalid */
 export function formatValue(value: Value, format: string, exitCode: number): string {
-  try {
-    return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`, exitCode)
-  }
+  return explainTemplate(() => `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`, exitCode)
 }
 
 export function sortedPairs(values: Readonly<Record<string, string>> | null | undefined): [string, string][] {
@@ -111,4 +86,10 @@ export function sortedPairs(values: Readonly<Record<string, string>> | null | un
 /** Formats a time as docker's pages do: Go's text in lower case ("2026-01-02 03:04:05.678 +0000 utc"). */
 export function goTimeText(time: string | undefined): string {
   return capitalize(printTime(time ?? '0001-01-01T00:00:00Z'))
+}
+
+/** The title and one line for each label, as `inspect --pretty` shows them; no lines without labels. */
+export function labelLines(title: string, labels: Readonly<Record<string, string>> | null | undefined): string[] {
+  const lines = sortedPairs(labels).map(([key, value]) => ` - ${key}${value ? `=${value}` : ''}`)
+  return lines.length > 0 ? [title, ...lines] : []
 }

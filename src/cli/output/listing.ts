@@ -1,17 +1,17 @@
 // The output of `ls` and `ps`: a table, JSON lines or the user's template.
 
+import type { Writable } from 'node:stream'
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { GoMethod, GoStruct, type Value } from '../../lib/go-text/template/value.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { CliError } from '../line/cli-error.ts'
 import { encodeJson } from './format/json.ts'
-import { compileFormat } from './format/render.ts'
+import { compileFormat, explainTemplate } from './format/render.ts'
 import { alignColumns, LISTING } from './table.ts'
 
 export interface Listing {
   /** The value of --format or the default in the user's configuration; '' selects the table. */
   readonly format: string
-  readonly quiet: boolean
+  readonly quiet?: boolean
   /** The template of the default table: "{{.ID}}\t{{.Name}}". */
   readonly table: string
   /** The template of --format raw. */
@@ -42,6 +42,11 @@ export function row(
 }
 
 /** @throws {CliError} if the template is invalid */
+export function printListing({ stdout }: { readonly stdout: Writable }, listing: Listing): void {
+  stdout.write(renderListing(listing))
+}
+
+/** @throws {CliError} if the template is invalid */
 export function renderListing(listing: Listing): string {
   const source = chooseFormat(listing)
   const isTable = source.startsWith('table')
@@ -49,16 +54,13 @@ export function renderListing(listing: Listing): string {
     .replace(/^ +| +$/g, '')
     .replaceAll('\\t', '\t')
     .replaceAll('\\n', '\n')
-  try {
+  return explainTemplate(() => {
     const format = compileFormat(text)
     const lines = listing.rows.map((item) => `${format.render(item)}\n`).join('')
     if (!isTable) return lines
     const header = renderHeader(() => format.renderHeader(headerRow(listing.headers)))
     return alignColumns(`${header}\n${lines}`, LISTING)
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`)
-  }
+  })
 }
 
 function chooseFormat(listing: Listing): string {

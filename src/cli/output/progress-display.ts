@@ -56,9 +56,9 @@ export class ProgressDisplay {
   }
 
   /** Prints a message below all lines. Later updates start below it. */
-  message(text: string, id = ''): void {
+  message(text: string): void {
     this.#beginBelow()
-    this.#out.write(`${id === '' ? '' : `${id}: `}${text}\n`)
+    this.#out.write(`${text}\n`)
   }
 
   #beginBelow(): void {

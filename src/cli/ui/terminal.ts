@@ -3,7 +3,7 @@
 import type { Duplex } from 'node:stream'
 import type { PageRequest, TerminalSize } from '../../api/page/protocol.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import type { ApiClient } from '../docker/client.ts'
+import type { ApiClient, ExecState } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type PageSocket, parseSize } from './page-socket.ts'
@@ -129,10 +129,6 @@ async function hangUp(
   await client.text('POST', `${kill}/start`, { headers: CLUSTER_VIEW, body: { Detach: true }, signal })
 }
 
-function inspect(
-  client: ApiClient,
-  exec: string,
-  signal?: AbortSignal,
-): Promise<{ Running: boolean; ExitCode: number | null }> {
+function inspect(client: ApiClient, exec: string, signal?: AbortSignal): Promise<ExecState> {
   return client.json('GET', `${exec}/json`, { headers: CLUSTER_VIEW, ...(signal && { signal }) })
 }

@@ -5,7 +5,7 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { cut, parseUint } from '../../../lib/go-text/strconv.ts'
 import type { Command, Context } from '../../command.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { type ApiClient, ignoreDaemonError, orUndefined } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError, orExplain } from '../../line/cli-error.ts'
 import {
@@ -56,11 +56,8 @@ async function create(context: Context, flags: Flags, operands: readonly string[
     query: !flags.on('no-resolve-image'),
     registryAuth: auth,
   })
-  const answer = await client.json<{ ID: string; Warning?: string; Warnings?: string[] | null }>(
-    'POST',
-    '/services/create',
-    { body: spec, headers: auth === '' ? {} : { 'X-Registry-Auth': auth } },
-  )
+  const request = { body: spec, headers: auth === '' ? {} : { 'X-Registry-Auth': auth } }
+  const answer = await client.json<{ ID: string; Warnings?: string[] | null }>('POST', '/services/create', request)
   printWarnings(context, [...(answer.Warnings ?? []), ...(warning ? [warning] : [])])
   context.stdout.write(`${answer.ID}\n`)
   if (!flags.on('detach')) await waitForService(context, answer.ID, { quiet: flags.on('quiet'), isNew: true })
@@ -84,7 +81,7 @@ async function postUpdate(
   service: ServiceJson,
   spec: ServiceSpec,
   options: UpdateOptions,
-): Promise<string[]> {
+): Promise<void> {
   const answer = await client.json<{ Warnings?: string[] | null } | null>('POST', `/services/${service.ID}/update`, {
     query: {
       version: String(service.Version?.Index ?? 0),
@@ -94,9 +91,7 @@ async function postUpdate(
     body: spec,
     headers: options.auth ? { 'X-Registry-Auth': options.auth } : {},
   })
-  const warnings = answer?.Warnings ?? []
-  printWarnings(context, warnings)
-  return warnings
+  printWarnings(context, answer?.Warnings ?? [])
 }
 
 async function update(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
@@ -197,12 +192,9 @@ async function inspectServices(context: Context, flags: Flags, operands: readonl
   }
   const client = await context.client()
   const fetch = async (ref: string) => {
-    try {
-      return await client.text('GET', servicePath(ref), { query: { insertDefaults: 'true' } })
-    } catch (error) {
-      if (!(error instanceof DaemonError) || error.status !== 404) throw error
-      throw new CliError(`Error: no such service: ${ref}`)
-    }
+    const text = await orUndefined(client.text('GET', servicePath(ref), { query: { insertDefaults: 'true' } }))
+    if (text === undefined) throw new CliError(`Error: no such service: ${ref}`)
+    return text
   }
   const format = flags.on('pretty') ? 'pretty' : flags.text('format') || (context.config.serviceInspectFormat ?? '')
   if (format.startsWith('pretty') && format !== 'pretty') {
@@ -222,13 +214,10 @@ async function inspectServices(context: Context, flags: Flags, operands: readonl
 async function networkNames(client: ApiClient, service: ServiceJson): Promise<Map<string, string>> {
   const names = new Map<string, string>()
   for (const { Target = '' } of service.Spec.TaskTemplate?.Networks ?? []) {
-    try {
-      const network = await client.json<NetworkJson>('GET', `/networks/${Target}`, { query: { scope: 'swarm' } })
-      names.set(network.Id, network.Name)
-    } catch (error) {
-      // The network may have been removed. In this case --pretty does not show it.
-      if (!(error instanceof DaemonError)) throw error
-    }
+    // The network may have been removed. In this case --pretty does not show it.
+    const query = { scope: 'swarm' }
+    const network = await client.json<NetworkJson>('GET', `/networks/${Target}`, { query }).catch(ignoreDaemonError)
+    if (network) names.set(network.Id, network.Name)
   }
   return names
 }

@@ -3,6 +3,7 @@
 
 import type {
   ContainerSpec,
+  GenericResource,
   HealthConfig,
   ResourceRequirements,
   RestartPolicy,
@@ -13,13 +14,13 @@ import type {
 import { cut, parseFloat64 } from '../../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { effectiveCapabilities } from '../../capabilities.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { parseAllPublications, portsOf, publishLabels } from '../../ports.ts'
 import { parseMount } from './mount.ts'
 import type { Resolved } from './resolve.ts'
 import {
-  effectiveCapabilities,
   entrypointWords,
   networkLabels,
   parseCredentialSpec,
@@ -178,7 +179,7 @@ export function mergeUlimits(current: readonly Ulimit[], add: readonly string[])
   return [...byName.values()].sort((a, b) => compareText(a.Name ?? '', b.Name ?? ''))
 }
 
-const HEALTH_FLAGS = [
+export const HEALTH_FLAGS = [
   'health-cmd',
   'health-interval',
   'health-timeout',
@@ -285,27 +286,33 @@ export function changedRestartPolicy(current: RestartPolicy | undefined, flags: 
 }
 
 function resources(flags: Flags): ResourceRequirements {
+  const generic = parseGenericResources(flags.list('generic-resource'))
+  return changedResources(undefined, flags, generic.length > 0 ? generic : undefined)
+}
+
+/** Applies the flags for limits, reservations and swap. `generic` replaces the generic resources, unless it is undefined. */
+export function changedResources(
+  current: ResourceRequirements | undefined,
+  flags: Flags,
+  generic: readonly GenericResource[] | undefined,
+): ResourceRequirements {
   const cpus = (name: string) => (flags.changed(name) ? { NanoCPUs: parseCpus(flags.text(name)) } : {})
   const memory = (name: string) => (flags.changed(name) ? { MemoryBytes: parseBytes(flags.text(name)) } : {})
-  const generic = parseGenericResources(flags.list('generic-resource'))
+  const swap = flags.text('memory-swap')
   return {
+    ...current,
     Limits: {
+      ...current?.Limits,
       ...cpus('limit-cpu'),
       ...memory('limit-memory'),
       ...(flags.changed('limit-pids') ? { Pids: flags.int('limit-pids')! } : {}),
     },
     Reservations: {
+      ...current?.Reservations,
       ...cpus('reserve-cpu'),
       ...memory('reserve-memory'),
-      ...(generic.length > 0 ? { GenericResources: generic } : {}),
+      ...(generic ? { GenericResources: generic } : {}),
     },
-    ...swapSettings(flags),
-  }
-}
-
-export function swapSettings(flags: Flags): Pick<ResourceRequirements, 'SwapBytes' | 'MemorySwappiness'> {
-  const swap = flags.text('memory-swap')
-  return {
     ...(swap === '' ? {} : { SwapBytes: swap === '-1' ? -1 : parseBytes(swap) }),
     ...(flags.changed('memory-swappiness') ? { MemorySwappiness: flags.int('memory-swappiness')! } : {}),
   }

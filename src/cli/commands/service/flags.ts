@@ -13,6 +13,7 @@ import {
   listType,
   parsed,
   positiveDurationType,
+  quietFlag,
   switchType,
   textType,
   uintType,
@@ -48,7 +49,6 @@ const genericType = parsed('list', checkGenericResource)
 const hostType: FlagType = { name: 'list', accept: normalizeExtraHost }
 const ipType: FlagType = { name: 'list', accept: normalizeIp }
 const searchType: FlagType = { name: 'list', accept: normalizeDnsSearch }
-const optionType: FlagType = environmentType
 
 export const detachFlag: Flag = {
   name: 'detach',
@@ -56,12 +56,7 @@ export const detachFlag: Flag = {
   type: switchType,
   help: 'Exit immediately instead of waiting for the service to converge',
 }
-export const quietProgressFlag: Flag = {
-  name: 'quiet',
-  short: 'q',
-  type: switchType,
-  help: 'Suppress progress output',
-}
+export const quietProgressFlag: Flag = quietFlag('Suppress progress output')
 
 function updateFlags(prefix: 'update' | 'rollback', creating: boolean): Flag[] {
   const update = prefix === 'update'
@@ -171,7 +166,7 @@ function commonFlags(creating: boolean): Flag[] {
       since: '1.41',
     },
     { name: 'log-driver', type: textType, help: 'Logging driver for service' },
-    { name: 'log-opt', type: optionType, help: 'Logging driver options' },
+    { name: 'log-opt', type: environmentType, help: 'Logging driver options' },
     {
       name: 'max-concurrent',
       type: uintType,

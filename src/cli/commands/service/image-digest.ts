@@ -13,7 +13,7 @@ import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
 import type { Context } from '../../command.ts'
 import type { Distribution } from '../../docker/ask-registry.ts'
-import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
 import { withDefaultTag, withDigest } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 
@@ -115,12 +115,8 @@ async function lookUp(
 }
 
 async function hasOnlyLocal(client: ApiClient, image: string): Promise<boolean> {
-  try {
-    return isOnlyLocal(await client.json<ImageDigests>('GET', `/images/${image}/json`))
-  } catch (error) {
-    if (error instanceof DaemonError) return false
-    throw error
-  }
+  const local = await client.json<ImageDigests>('GET', `/images/${image}/json`).catch(ignoreDaemonError)
+  return local !== undefined && isOnlyLocal(local)
 }
 
 async function lookUpHere(context: Context, image: string, registryAuth: string): Promise<Lookup> {

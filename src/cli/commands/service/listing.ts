@@ -10,8 +10,8 @@ import type { ApiClient } from '../../docker/client.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { displayImage } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
-import { renderListing, row } from '../../output/listing.ts'
+import { anyOf, type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
+import { printListing, row } from '../../output/listing.ts'
 
 export const serviceListCommand: Command = {
   name: 'ls',
@@ -44,26 +44,24 @@ export async function printServices(
 ): Promise<void> {
   const services = quiet ? [...listed] : await withStatus(client, listed)
   services.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
-  context.stdout.write(
-    renderListing({
-      format: format || (quiet ? '' : (context.config.servicesFormat ?? '')),
-      quiet,
-      table: '{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}',
-      raw: 'id: {{.ID}}\\nname: {{.Name}}\\nmode: {{.Mode}}\\nreplicas: {{.Replicas}}\\nimage: {{.Image}}\\nports: {{.Ports}}\\n',
-      quietRaw: 'id: {{.ID}}',
-      headers: { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Image: 'IMAGE', Ports: 'PORTS' },
-      rows: services.map((service) =>
-        row('*service.serviceContext', {
-          ID: service.ID.slice(0, 12),
-          Name: service.Spec.Name ?? '',
-          Mode: modeName(service),
-          Replicas: replicas(service),
-          Image: displayImage(service.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
-          Ports: ingressPorts(service.Endpoint?.Ports ?? [], service.Spec),
-        }),
-      ),
-    }),
-  )
+  printListing(context, {
+    format: format || (quiet ? '' : (context.config.servicesFormat ?? '')),
+    quiet,
+    table: '{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}',
+    raw: 'id: {{.ID}}\\nname: {{.Name}}\\nmode: {{.Mode}}\\nreplicas: {{.Replicas}}\\nimage: {{.Image}}\\nports: {{.Ports}}\\n',
+    quietRaw: 'id: {{.ID}}',
+    headers: { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Image: 'IMAGE', Ports: 'PORTS' },
+    rows: services.map((service) =>
+      row('*service.serviceContext', {
+        ID: service.ID.slice(0, 12),
+        Name: service.Spec.Name ?? '',
+        Mode: modeName(service),
+        Replicas: replicas(service),
+        Image: displayImage(service.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
+        Ports: ingressPorts(service.Endpoint?.Ports ?? [], service.Spec),
+      }),
+    ),
+  })
 }
 
 /** Adds the numbers of running and desired tasks, which daemons before API 1.41 do not send with a service. */
@@ -72,7 +70,7 @@ async function withStatus(client: ApiClient, services: readonly ServiceJson[]): 
     ({ ServiceStatus, Spec }) => !ServiceStatus && (Spec.Mode?.Replicated || Spec.Mode?.Global),
   )
   if (bare.length === 0) return [...services]
-  const filters = { service: Object.fromEntries(bare.map(({ ID }) => [ID, true as const])) }
+  const filters = { service: anyOf(bare.map(({ ID }) => ID)) }
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters })
   const nodes = await client.json<NodeJson[]>('GET', '/nodes')
   const active = new Set(nodes.filter((node) => node.Status?.State !== 'down').map(({ ID }) => ID))
@@ -157,9 +155,10 @@ export function ingressPorts(ports: readonly PortConfig[], spec: ServiceSpec = {
   const span = ([from, to]: readonly [number, number]) => (to > from ? `${from}-${to}` : String(from))
   return ranges
     .filter(({ published }) => published[0] > 0)
-    .map(({ address, published, target, protocol }) => {
-      return `${addressAndPort(address, span(published))}->${span(target)}/${protocol}`
-    })
+    .map(
+      ({ address, published, target, protocol }) =>
+        `${addressAndPort(address, span(published))}->${span(target)}/${protocol}`,
+    )
     .join(', ')
 }
 
@@ -184,10 +183,8 @@ export async function listTasks(context: Context, flags: Flags, operands: readon
   const self = nodes.includes('self') ? await ownNodeId(client) : undefined
   const filters: Filters = {
     ...given,
-    ...(nodes.length > 0
-      ? { node: Object.fromEntries(nodes.map((node) => [node === 'self' ? (self ?? node) : node, true as const])) }
-      : {}),
-    service: { ...given.service, ...Object.fromEntries(ids.map((id) => [id, true as const])) },
+    ...(nodes.length > 0 ? { node: anyOf(nodes.map((node) => (node === 'self' ? (self ?? node) : node))) } : {}),
+    service: { ...given.service, ...anyOf(ids) },
   }
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters })
   const quiet = flags.on('quiet')
@@ -214,7 +211,7 @@ async function serviceIds(
   client: ApiClient,
   refs: readonly string[],
 ): Promise<{ readonly ids: readonly string[]; readonly missing: readonly string[] }> {
-  const all = Object.fromEntries(refs.map((ref) => [ref, true as const]))
+  const all = anyOf(refs)
   const byId = await client.json<ServiceJson[]>('GET', '/services', { filters: { id: all } })
   const byName = await client.json<ServiceJson[]>('GET', '/services', { filters: { name: all } })
   const ids: string[] = []

@@ -4,7 +4,7 @@ import type { NetworkJson, SecretJson } from '../../../api/docker-json.ts'
 import type { ConfigReference, Privileges, SecretReference } from '../../../api/spec.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Filters, Flags } from '../../line/flags.ts'
+import { anyOf, type Flags } from '../../line/flags.ts'
 import { parseConfig, parseCredentialSpec, parseNetwork, parseSecret } from './values.ts'
 
 type CredentialSpec = NonNullable<Privileges['CredentialSpec']>
@@ -127,7 +127,6 @@ export async function resolveNames(client: ApiClient, flags: Flags): Promise<Res
 
 async function idsByName(client: ApiClient, path: string, names: readonly string[]): Promise<Map<string, string>> {
   if (names.length === 0) return new Map()
-  const filters: Filters = { name: Object.fromEntries(names.map((name) => [name, true as const])) }
-  const found = await client.json<SecretJson[]>('GET', path, { filters })
+  const found = await client.json<SecretJson[]>('GET', path, { filters: { name: anyOf(names) } })
   return new Map(found.map((object) => [object.Spec.Name ?? '', object.ID]))
 }

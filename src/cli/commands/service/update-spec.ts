@@ -15,12 +15,19 @@ import type {
 import { staticAddressLabel } from '../../../api/static-addresses.ts'
 import { withNextUint64 } from '../../../lib/encoding/exact-json.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
-import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { updatedCapabilities } from '../../capabilities.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { type Publication, parseAllPublications, portKey, portsOf, publishLabels } from '../../ports.ts'
-import { changedRestartPolicy, changedUpdateConfig, logDriverSpec, mergeUlimits, swapSettings } from './create-spec.ts'
+import {
+  changedResources,
+  changedRestartPolicy,
+  changedUpdateConfig,
+  HEALTH_FLAGS,
+  logDriverSpec,
+  mergeUlimits,
+} from './create-spec.ts'
 import { parseMount } from './mount.ts'
 import {
   byAddress,
@@ -45,7 +52,6 @@ import {
   parsePlacementPreference,
   parseWords,
   swarmHost,
-  updatedCapabilities,
 } from './values.ts'
 
 /**
@@ -107,16 +113,9 @@ function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolv
   const on = (key: keyof ContainerSpec, name: string) => (flags.changed(name) ? { [key]: flags.on(name) } : {})
   const words = (key: keyof ContainerSpec, name: string) =>
     flags.changed(name) ? { [key]: parseWords(flags.text(name)) } : {}
-  const limits = removals.left(
-    'ulimit-rm',
-    current.Ulimits ?? [],
-    ({ Name = '' }) => Name,
-    byKey.map(
-      (way) =>
-        ({ Name = '' }, value) =>
-          way(Name, value),
-    ),
-  )
+  const nameOf = ({ Name = '' }): string => Name
+  const byName = byKey.map((way) => (limit: { Name?: string }, value: string) => way(nameOf(limit), value))
+  const limits = removals.left('ulimit-rm', current.Ulimits ?? [], nameOf, byName)
   const ulimits = mergeUlimits(limits, flags.list('ulimit-add'))
   return {
     ...current,
@@ -278,28 +277,16 @@ function updatedHosts(current: readonly string[], flags: Flags, removals: Remova
 }
 
 function health(current: HealthConfig | undefined, flags: Flags): Pick<ContainerSpec, 'Healthcheck'> {
-  const settings = [
-    'health-cmd',
-    'health-interval',
-    'health-retries',
-    'health-timeout',
-    'health-start-period',
-    'health-start-interval',
-  ]
-  if (!flags.changed('no-healthcheck', ...settings)) return {}
+  if (!flags.changed('no-healthcheck', ...HEALTH_FLAGS)) return {}
   if (flags.on('no-healthcheck')) {
-    if (flags.changed(...settings)) throw new CliError('--no-healthcheck conflicts with --health-* options')
+    if (flags.changed(...HEALTH_FLAGS)) throw new CliError('--no-healthcheck conflicts with --health-* options')
     return { Healthcheck: { Test: ['NONE'] } }
   }
   const { Test: test, ...rest } = current ?? {}
   const command = flags.text('health-cmd')
-  const chosen = flags.changed('health-cmd')
-    ? command === ''
-      ? undefined
-      : ['CMD-SHELL', command]
-    : test?.[0] === 'NONE'
-      ? undefined
-      : test
+  const given = command === '' ? undefined : ['CMD-SHELL', command]
+  const kept = test?.[0] === 'NONE' ? undefined : test
+  const chosen = flags.changed('health-cmd') ? given : kept
   const duration = (key: keyof HealthConfig, name: string) =>
     flags.changed(name) ? { [key]: flags.duration(name) } : {}
   return {
@@ -328,26 +315,10 @@ function updatedResources(current: ResourceRequirements | undefined, flags: Flag
     'memory-swappiness',
   ]
   if (!flags.changed(...names)) return current
-  const cpus = (name: string) => (flags.changed(name) ? { NanoCPUs: parseCpus(flags.text(name)) } : {})
-  const memory = (name: string) => (flags.changed(name) ? { MemoryBytes: parseBytes(flags.text(name)) } : {})
-  return {
-    ...current,
-    Limits: {
-      ...current?.Limits,
-      ...cpus('limit-cpu'),
-      ...memory('limit-memory'),
-      ...(flags.changed('limit-pids') ? { Pids: flags.int('limit-pids')! } : {}),
-    },
-    Reservations: {
-      ...current?.Reservations,
-      ...cpus('reserve-cpu'),
-      ...memory('reserve-memory'),
-      ...(flags.changed('generic-resource-add', 'generic-resource-rm')
-        ? { GenericResources: updatedGeneric(current?.Reservations?.GenericResources ?? [], flags) }
-        : {}),
-    },
-    ...swapSettings(flags),
-  }
+  const generic = flags.changed('generic-resource-add', 'generic-resource-rm')
+    ? updatedGeneric(current?.Reservations?.GenericResources ?? [], flags)
+    : undefined
+  return changedResources(current, flags, generic)
 }
 
 function updatedGeneric(current: readonly GenericResource[], flags: Flags): GenericResource[] {
@@ -365,41 +336,22 @@ function updatedGeneric(current: readonly GenericResource[], flags: Flags): Gene
 
 function updatedPlacement(task: TaskSpec, flags: Flags, removals: Removals): TaskSpec['Placement'] {
   const current = task.Placement
-  if (
-    !flags.changed(
-      'constraint-add',
-      'constraint-rm',
-      'placement-pref-add',
-      'placement-pref-rm',
-      'replicas-max-per-node',
-    )
-  ) {
-    return current
-  }
+  const names = ['constraint-add', 'constraint-rm', 'placement-pref-add', 'placement-pref-rm', 'replicas-max-per-node']
+  if (!flags.changed(...names)) return current
   const preferences = removals.left(
     'placement-pref-rm',
     current?.Preferences ?? [],
     ({ Spread }) => `spread=${Spread?.SpreadDescriptor ?? ''}`,
     [({ Spread }, value) => Spread?.SpreadDescriptor === parsePlacementPreference(value).Spread?.SpreadDescriptor],
   )
+  const constraints = [...(current?.Constraints ?? []), ...flags.list('constraint-add')]
   return {
     ...current,
     ...(flags.changed('constraint-add', 'constraint-rm')
-      ? {
-          Constraints: removals
-            .left(
-              'constraint-rm',
-              [...(current?.Constraints ?? []), ...flags.list('constraint-add')],
-              String,
-              byConstraint,
-            )
-            .sort(),
-        }
+      ? { Constraints: removals.left('constraint-rm', constraints, String, byConstraint).sort() }
       : {}),
     ...(flags.changed('placement-pref-add', 'placement-pref-rm')
-      ? {
-          Preferences: [...preferences, ...flags.list('placement-pref-add').map(parsePlacementPreference)],
-        }
+      ? { Preferences: [...preferences, ...flags.list('placement-pref-add').map(parsePlacementPreference)] }
       : {}),
     ...(flags.changed('replicas-max-per-node') ? { MaxReplicas: flags.uint('replicas-max-per-node')! } : {}),
   }

@@ -6,7 +6,6 @@ import { resolve } from 'node:path'
 import { split as splitWords } from 'shlex'
 import type {
   ConfigReference,
-  ContainerSpec,
   GenericResource,
   Labels,
   NetworkAttachmentConfig,
@@ -56,9 +55,7 @@ function parseFileReference(text: string, kind: 'secret' | 'config'): FileRefere
         file = { ...file, Mode: parseMode(value) }
         break
       default:
-        throw new ValueError(
-          kind === 'secret' ? `invalid field in secret request: ${key}` : `invalid field in config request: ${key}`,
-        )
+        throw new ValueError(`invalid field in ${kind} request: ${key}`)
     }
   }
   if (name === '') throw new ValueError('source is required')
@@ -287,55 +284,6 @@ export function parseGenericResources(list: readonly string[]): GenericResource[
       throw new ValueError(`invalid generic resource specification: cannot ask for negative resource ${kind}`)
     return { DiscreteResourceSpec: { Kind: kind, Value: Number(value) } }
   })
-}
-
-/** "net_admin" → "CAP_NET_ADMIN". ALL and RESET stay as they are. */
-function normalizeCapability(text: string): string {
-  const name = text.trim().toUpperCase()
-  return name === 'ALL' || name === 'RESET' || name.startsWith('CAP_') ? name : `CAP_${name}`
-}
-
-const sortedSet = (names: Iterable<string>) => [...new Set(names)].sort()
-
-/**
- * The capabilities of a new service. A capability that is both added and dropped is added. ALL replaces all other names
- * in its list.
- */
-export function effectiveCapabilities(
-  add: readonly string[],
-  drop: readonly string[],
-): Pick<ContainerSpec, 'CapabilityAdd' | 'CapabilityDrop'> {
-  const only = (names: readonly string[]) => (names.includes('ALL') ? ['ALL'] : names)
-  const added = only(add.map(normalizeCapability))
-  const dropped = only(drop.map(normalizeCapability)).filter((name) => !added.includes(name))
-  const list = (names: readonly string[]) => sortedSet(names.filter((name) => name !== 'RESET'))
-  return {
-    ...(list(added).length > 0 ? { CapabilityAdd: list(added) } : {}),
-    ...(list(dropped).length > 0 ? { CapabilityDrop: list(dropped) } : {}),
-  }
-}
-
-/**
- * Applies --cap-add and --cap-drop to an existing service. Adding a dropped capability only removes it from the list of
- * dropped ones; a second --cap-add puts it on the list of added ones. Dropping works the same way. `--cap-add RESET`
- * first empties the list of added capabilities, and `--cap-drop RESET` the list of dropped ones.
- */
-export function updatedCapabilities(
-  container: ContainerSpec,
-  add: readonly string[],
-  drop: readonly string[],
-): Pick<ContainerSpec, 'CapabilityAdd' | 'CapabilityDrop'> {
-  const toAdd = new Set(add.map(normalizeCapability))
-  const toDrop = new Set(drop.map(normalizeCapability))
-  const added = new Set(toAdd.delete('RESET') ? [] : (container.CapabilityAdd ?? []).map(normalizeCapability))
-  const dropped = new Set(toDrop.delete('RESET') ? [] : (container.CapabilityDrop ?? []).map(normalizeCapability))
-  for (const name of toDrop) if (!toAdd.has(name) && !added.delete(name)) dropped.add(name)
-  for (const name of toAdd) if (!dropped.delete(name)) added.add(name)
-  const list = (names: ReadonlySet<string>) => (names.has('ALL') ? ['ALL'] : sortedSet(names))
-  return {
-    ...(added.size > 0 ? { CapabilityAdd: list(added) } : {}),
-    ...(dropped.size > 0 ? { CapabilityDrop: list(dropped) } : {}),
-  }
 }
 
 /** Makes the relative source of a bind mount absolute. The name of a volume stays unchanged. */

@@ -35,7 +35,6 @@ export async function waitForService(context: Context, serviceId: string, option
   let outdated: readonly TaskJson[] | undefined
   let shownRollback = ''
   let isVerifying = false
-  let isThere = false
   for (;;) {
     const reading = await reader.read(async () => {
       const service = await client.json<ServiceJson>('GET', `/services/${encodeURIComponent(serviceId)}`)
@@ -67,7 +66,6 @@ export async function waitForService(context: Context, serviceId: string, option
         else display?.update({ id: 'verify', action: `Service ${serviceId} converged` })
         return
       }
-      isThere = stage.kind === 'verifying'
       if (stage.kind === 'verifying') {
         const seconds = Math.ceil(stage.leftMs / 1000)
         const what =
@@ -80,11 +78,11 @@ export async function waitForService(context: Context, serviceId: string, option
         else if (!isSaid && (service.UpdateWaitsFor || stage.wait?.For === 'readiness'))
           display?.update({ id: 'waiting', action: stage.why })
       }
-      isVerifying = isThere
+      isVerifying = stage.kind === 'verifying'
     }
     await sleep(context.clock, POLL_MS, interrupted)
     if (interrupted.aborted) {
-      if (!isThere) {
+      if (!isVerifying) {
         display?.message('Operation continuing in background.')
         display?.message(`Use \`${PROGRAM} service ps ${serviceId}\` to check progress.`)
       }

@@ -7,6 +7,7 @@ import { ValueError } from '../../../lib/go-text/strconv.ts'
 import type { Context } from '../../command.ts'
 import { loadCompose, projectDirectory } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { place } from '../../compose/node.ts'
 import { isOnlyInYamlComments } from '../../compose/parse-yaml.ts'
 import type { ComposeFile } from '../../compose/project.ts'
 import { BUILD_REASON } from '../../compose/service-keys.ts'
@@ -69,10 +70,11 @@ export async function readCompose(
 export function checkImages(model: ComposeModel): void {
   for (const [name, { image = '', build, keyAt, at }] of model.services) {
     if (image === '' && build) {
-      const { file, line, column } = keyAt.get('build') ?? at
-      throw new CliError(`${file}:${line}:${column}: service ${name} has a build and no image: ${BUILD_REASON}`)
+      throw new CliError(
+        `${place(keyAt.get('build') ?? at)}: service ${name} has a build and no image: ${BUILD_REASON}`,
+      )
     }
-    const where = `${at.file}:${at.line}:${at.column}: invalid image reference for service ${name}`
+    const where = `${place(at)}: invalid image reference for service ${name}`
     if (image === '') throw new CliError(`${where}: no image specified`)
     // `parseReference` rejects image ids, but a service may use an image by its id.
     if (parseReference(image) || /^(?:sha256:)?[a-f0-9]{64}$/.test(image)) continue

@@ -123,21 +123,11 @@ async function prepare(
   const specs = services.map(({ Spec }) => Spec)
   const mayOverlap = !wanted.prune && only.length === 0 && specs.some((spec) => writtenVolumes(spec).length > 0)
   const current = await stackServices(client, stack)
-  for (const text of mayOverlap
-    ? renameWarnings(
-        specs,
-        current.map(({ Spec }) => Spec),
-      )
-    : [])
-    context.stderr.write(`${text}\n`)
+  const currentSpecs = current.map(({ Spec }) => Spec)
+  for (const text of mayOverlap ? renameWarnings(specs, currentSpecs) : []) context.stderr.write(`${text}\n`)
   const built = await buildImages(context, client, flags, { stack, files }, services)
-  const { desired, warnings } = await pinImages(
-    context,
-    client,
-    { ...wanted, services: built.services },
-    current,
-    choice,
-  )
+  const withBuilds = { ...wanted, services: built.services }
+  const { desired, warnings } = await pinImages(context, client, withBuilds, current, choice)
   return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings, sendImages: built.send }
 }
 
@@ -155,11 +145,8 @@ async function asPlanned(
     throw new CliError(`the plan is for stack ${stack}: leave out ${operands.join(' ')}`)
   }
   const forFiles = flags.changed('compose-file') ? [] : ['env-file']
-  for (const name of [...forFiles, 'keep-scale', 'prune', 'resolve-image', 'strict'].filter((each) =>
-    flags.changed(each),
-  )) {
-    throw new CliError(`--${name} cannot be combined with --plan, because the plan is already made`)
-  }
+  const wrong = [...forFiles, 'keep-scale', 'prune', 'resolve-image', 'strict'].find((name) => flags.changed(name))
+  if (wrong) throw new CliError(`--${wrong} cannot be combined with --plan, because the plan is already made`)
   await requireManager(client)
   const sendImages = await buildPlannedImages(context, client, flags, stack, kept.desired.services)
   const plan = await makePlan(client, stack, wantedStack(kept.desired))

@@ -147,10 +147,7 @@ export async function pinImages(
   return { desired: { ...desired, services }, warnings }
 }
 
-interface StepImageOptions extends Omit<ImageOptions, 'query' | 'registryAuth'> {
-  readonly resolve: 'always' | 'changed' | 'never'
-  readonly sendAuth: boolean
-}
+type StepImageOptions = ImageChoice & Omit<ImageOptions, 'query' | 'registryAuth'>
 
 /**
  * Returns the spec with a digest for each step's image. If the registry is not asked or does not answer, a step keeps its deployed digest,

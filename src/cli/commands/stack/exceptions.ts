@@ -56,7 +56,7 @@ function listing(stacks: readonly StackJson[], format: string): string {
     ),
   )
   const headers = { Stack: 'STACK', Kind: 'KIND', Allowed: 'ALLOWED' }
-  return renderListing({ format, quiet: false, table: '{{.Stack}}\t{{.Kind}}\t{{.Allowed}}', headers, rows })
+  return renderListing({ format, table: '{{.Stack}}\t{{.Kind}}\t{{.Allowed}}', headers, rows })
 }
 
 export const exceptionCommands: readonly Command[] = [

@@ -7,7 +7,7 @@ import type { Context } from '../../command.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
-import { renderListing, row } from '../../output/listing.ts'
+import { printListing, row } from '../../output/listing.ts'
 import { printServices } from '../service/listing.ts'
 import { printTasks } from '../task-list.ts'
 import { checkStackName, stackFilters } from './stack-objects.ts'
@@ -21,17 +21,14 @@ export async function listStacks(context: Context, flags: Flags): Promise<void> 
     if (stack === undefined) throw new CliError(`cannot get label ${STACK_LABEL} for service ${ID}`)
     counts.set(stack, (counts.get(stack) ?? 0) + 1)
   }
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: false,
-      table: '{{.Name}}\t{{.Services}}',
-      headers: { Name: 'NAME', Services: 'SERVICES' },
-      rows: [...counts]
-        .sort(([a], [b]) => compareNatural(a, b))
-        .map(([name, count]) => row('*stack.stackContext', { Name: name, Services: String(count) })),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    table: '{{.Name}}\t{{.Services}}',
+    headers: { Name: 'NAME', Services: 'SERVICES' },
+    rows: [...counts]
+      .sort(([a], [b]) => compareNatural(a, b))
+      .map(([name, count]) => row('*stack.stackContext', { Name: name, Services: String(count) })),
+  })
 }
 
 export async function listStackTasks(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {

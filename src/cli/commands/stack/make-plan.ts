@@ -5,9 +5,10 @@
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
 import { type CurrentPayload, planStack } from '../../../planner/plan-stack.ts'
-import { type ApiClient, DaemonError, orUndefined } from '../../docker/client.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { displayImage, withDefaultTag } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
+import { anyOf } from '../../line/flags.ts'
 import { plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'
 
 /**
@@ -37,12 +38,7 @@ function otherImages({ Actions }: StackPlan, { Services }: WantedStack): readonl
 
 async function askForPlan(client: ApiClient, stack: string, body: WantedStack): Promise<StackPlan | undefined> {
   const path = stack === ANY_STACK ? '/swarmd/plan' : `/swarmd/stacks/${encodeURIComponent(stack)}/plan`
-  try {
-    return await client.json<StackPlan>('POST', path, { body })
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return undefined
-    throw error
-  }
+  return await orUndefined(client.json<StackPlan>('POST', path, { body }))
 }
 
 async function planHere(client: ApiClient, stack: string, wanted: WantedStack): Promise<StackPlan> {
@@ -63,7 +59,7 @@ async function planHere(client: ApiClient, stack: string, wanted: WantedStack): 
     }
     const others = used.filter((name) => !wanted.includes(name))
     if (others.length > 0) {
-      const filters = { name: Object.fromEntries(others.map((name) => [name, true as const])) }
+      const filters = { name: anyOf(others) }
       found.push(...(await client.json<SecretJson[]>('GET', `/${kind}`, { filters })))
     }
     return [...new Map(found.map((each) => [each.ID, each])).values()].map(payload)

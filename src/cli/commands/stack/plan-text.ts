@@ -3,6 +3,7 @@
 import type { FieldChange } from '../../../api/spec-diff.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+import { countText } from '../../../lib/text/count-text.ts'
 
 const SIGNS: Readonly<Record<PlannedAction['Action'], string>> = {
   create: '+',
@@ -89,7 +90,7 @@ function remark({ Kind, Action, From, Tasks = 0, Again }: ShownAction): string {
   }
 }
 
-const tasks = (count: number) => `${count} ${count === 1 ? 'task' : 'tasks'}`
+const tasks = (count: number) => countText(count, 'task')
 
 function value(data: unknown): string {
   const text = typeof data === 'string' ? (/^[\w./:@+,=-]+$/.test(data) ? data : quote(data)) : JSON.stringify(data)

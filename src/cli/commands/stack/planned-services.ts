@@ -7,6 +7,7 @@ import { withKept, withReferences } from '../../../planner/plan-stack.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
+import { anyOf } from '../../line/flags.ts'
 import { authOf, type DesiredStack } from './desired-stack.ts'
 import type { Removal } from './stack-objects.ts'
 
@@ -108,7 +109,7 @@ async function objectsByName(
   }
   const external = new Set(used.filter((name) => !found.has(name)))
   if (external.size === 0) return found
-  const filters = { name: Object.fromEntries([...external].map((name) => [name, true as const])) }
+  const filters = { name: anyOf([...external]) }
   for (const { ID: id, Spec } of await client.json<SecretJson[]>('GET', `/${kind}s`, { filters })) {
     const { Name: name = '' } = Spec
     if (external.has(name)) found.set(name, { name, id })

@@ -47,7 +47,6 @@ export function usageTable(
   const isTable = format === '' || format.startsWith('table')
   return renderListing({
     format,
-    quiet: false,
     table: columns.map((name) => `{{.${name}}}`).join('\t'),
     headers: HEADERS,
     rows: rows.map((one) =>

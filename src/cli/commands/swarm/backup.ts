@@ -13,7 +13,7 @@ import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag, switchType, textType, uintType } from '../../line/flags.ts'
-import { renderListing, row } from '../../output/listing.ts'
+import { printListing, row } from '../../output/listing.ts'
 import { openBackup, openFlags, passphrase } from '../backup-file.ts'
 
 const WAYS = ['recipient', 'passphrase-file', 'unlock-key']
@@ -167,28 +167,22 @@ async function showSnapshots(context: Context, flags: Flags, [index]: readonly s
     return
   }
   const snapshots = await client.json<readonly SnapshotJson[]>('GET', '/swarmd/snapshots')
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format'),
-      quiet: flags.on('quiet'),
-      table: '{{.Index}}\t{{.Term}}\t{{.Size}}\t{{.Replaced}}',
-      headers: { Index: 'INDEX', Term: 'TERM', Size: 'SIZE', Replaced: 'REPLACED', ReplacedAt: 'REPLACED AT' },
-      rows: snapshots.map(({ Index, Term, SizeBytes, ReplacedAt = '' }) =>
-        row(
-          '*swarm.Snapshot',
-          {
-            ID: String(Index),
-            Index: String(Index),
-            Term: String(Term),
-            Size: bytesSize(SizeBytes),
-            Replaced: ReplacedAt === '' ? '' : `${humanDuration(context.clock.wallMs() - parseTime(ReplacedAt))} ago`,
-            ReplacedAt,
-          },
-          {},
-        ),
-      ),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format'),
+    quiet: flags.on('quiet'),
+    table: '{{.Index}}\t{{.Term}}\t{{.Size}}\t{{.Replaced}}',
+    headers: { Index: 'INDEX', Term: 'TERM', Size: 'SIZE', Replaced: 'REPLACED', ReplacedAt: 'REPLACED AT' },
+    rows: snapshots.map(({ Index, Term, SizeBytes, ReplacedAt = '' }) =>
+      row('*swarm.Snapshot', {
+        ID: String(Index),
+        Index: String(Index),
+        Term: String(Term),
+        Size: bytesSize(SizeBytes),
+        Replaced: ReplacedAt === '' ? '' : `${humanDuration(context.clock.wallMs() - parseTime(ReplacedAt))} ago`,
+        ReplacedAt,
+      }),
+    ),
+  })
 }
 
 export const snapshotsCommand: Command = {

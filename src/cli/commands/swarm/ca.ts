@@ -4,9 +4,10 @@ import { createHash } from 'node:crypto'
 import type { NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import type { AccessJson } from '../../../api/remote-access.ts'
 import { poll } from '../../../lib/async/poll.ts'
+import { countText } from '../../../lib/text/count-text.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
 import type { Command, Context } from '../../command.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType } from '../../line/flags.ts'
@@ -53,14 +54,11 @@ async function run(context: Context, flags: Flags): Promise<void> {
 
 async function warnOfEndingContexts(context: Context, client: ApiClient): Promise<void> {
   // An error from the daemon is ignored, because Docker's own Swarm has no such route.
-  const accesses = await client.json<readonly AccessJson[]>('GET', '/swarmd/access').catch((error: unknown) => {
-    if (error instanceof DaemonError) return []
-    throw error
-  })
-  const { length } = accesses.filter(({ State }) => State === 'valid')
+  const accesses = await client.json<readonly AccessJson[]>('GET', '/swarmd/access').catch(ignoreDaemonError)
+  const { length } = (accesses ?? []).filter(({ State }) => State === 'valid')
   if (length === 0) return
   context.stderr.write(
-    `WARNING: the rotation ends ${length} ${length === 1 ? 'certificate' : 'certificates'} of users, also yours if you use one. Afterwards run "${PROGRAM} context export NAME" on a manager for each.\n`,
+    `WARNING: the rotation ends ${countText(length, 'certificate')} of users, also yours if you use one. Afterwards run "${PROGRAM} context export NAME" on a manager for each.\n`,
   )
 }
 

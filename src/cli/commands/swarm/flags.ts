@@ -89,7 +89,7 @@ function readCertificate(path: string): string {
 }
 
 /** The value is the path of a file, which must contain PEM. */
-export const pemFileType: FlagType = parsed('pem-file', (path) => readPem(path))
+export const pemFileType: FlagType = parsed('pem-file', readPem)
 
 export function readPem(path: string): string {
   const text = readText(path)

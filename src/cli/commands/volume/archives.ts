@@ -74,12 +74,8 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
       filters: { name: { [name]: true } },
     })
     context.stdout.write(`${volume} is restored.${KeptAs && ` Its previous data is kept as ${KeptAs}.`}\n`)
-    context.stderr.write(
-      unusedNote(
-        volume,
-        all.filter(({ Name }) => Name === name),
-      ),
-    )
+    const sameName = all.filter(({ Name }) => Name === name)
+    context.stderr.write(unusedNote(volume, sameName))
   } finally {
     over.abort()
     body.destroy()

@@ -18,7 +18,7 @@ import {
 } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { inspect } from '../../output/inspect.ts'
-import { joinLabels, renderListing, row } from '../../output/listing.ts'
+import { joinLabels, printListing, renderListing, row } from '../../output/listing.ts'
 import { any, int, string, stringMap, strings, struct } from '../../output/shapes/shape.ts'
 import { confirm } from '../../prompts.ts'
 import { removeAll } from '../shared.ts'
@@ -62,25 +62,22 @@ export async function list(context: Context, flags: Flags): Promise<void> {
   })
   volumes.sort((a, b) => compareNatural(a.Name, b.Name) || compareNatural(a.Node, b.Node))
   const nowMs = context.clock.wallMs()
-  context.stdout.write(
-    renderListing({
-      format: flags.text('format') || (flags.on('quiet') ? '{{.Node}}/{{.Name}}' : ''),
-      quiet: false,
-      table: '{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Slots}}\t{{.LastUsed}}\t{{.Copies}}',
-      headers: {
-        ID: 'ID',
-        Name: 'VOLUME NAME',
-        Node: 'NODE',
-        State: 'STATE',
-        Size: 'SIZE',
-        Slots: 'USED BY',
-        LastUsed: 'LAST USED',
-        Copies: 'COPIES',
-        Labels: 'LABELS',
-      },
-      rows: volumes.map((volume) => row('*formatter.volumeContext', fieldsOf(volume, nowMs))),
-    }),
-  )
+  printListing(context, {
+    format: flags.text('format') || (flags.on('quiet') ? '{{.Node}}/{{.Name}}' : ''),
+    table: '{{.Name}}\t{{.Node}}\t{{.State}}\t{{.Size}}\t{{.Slots}}\t{{.LastUsed}}\t{{.Copies}}',
+    headers: {
+      ID: 'ID',
+      Name: 'VOLUME NAME',
+      Node: 'NODE',
+      State: 'STATE',
+      Size: 'SIZE',
+      Slots: 'USED BY',
+      LastUsed: 'LAST USED',
+      Copies: 'COPIES',
+      Labels: 'LABELS',
+    },
+    rows: volumes.map((volume) => row('*formatter.volumeContext', fieldsOf(volume, nowMs))),
+  })
   for (const { Node, Name, Problem, DivergedFrom } of volumes) {
     const diverged =
       DivergedFrom && `it has diverged from ${DivergedFrom.join(' and ')}: see \`${PROGRAM} volume check\``
@@ -126,7 +123,7 @@ async function check(context: Context, flags: Flags): Promise<void> {
   )
   const table = '{{.Node}}\t{{.State}}\t{{.Rsync}}\t{{.Method}}\t{{.Free}}'
   const headers = { Node: 'NODE', State: 'STATE', Rsync: 'RSYNC', Method: 'COPIES BY', Free: 'FREE' }
-  context.stdout.write(renderListing({ format: flags.text('format'), quiet: false, table, headers, rows }))
+  printListing(context, { format: flags.text('format'), table, headers, rows })
   if (Pauses.length > 0 && !flags.text('format')) context.stdout.write(`\n${pauseTable(Pauses)}`)
   for (const note of Notes) context.stderr.write(`${note}\n`)
   if (Problems.length > 0) throw new CliError(Problems.join('\n'))
@@ -140,7 +137,7 @@ function pauseTable(pauses: NonNullable<VolumeCheckJson['Pauses']>): string {
       row('*volume.pauseContext', { Volume, Expected: seconds(Math.max(1, ExpectedMs)), Limit: seconds(MaxMs) }),
     )
   const headers = { Volume: 'VOLUME IN USE', Expected: 'EXPECTED PAUSE', Limit: 'LIMIT' }
-  return renderListing({ format: '', quiet: false, table: '{{.Volume}}\t{{.Expected}}\t{{.Limit}}', headers, rows })
+  return renderListing({ format: '', table: '{{.Volume}}\t{{.Expected}}\t{{.Limit}}', headers, rows })
 }
 
 async function inspectVolumes(context: Context, flags: Flags, refs: readonly string[]): Promise<void> {

@@ -13,7 +13,9 @@ import {
   textOf,
 } from '../../../lib/go-text/template/functions.ts'
 import { parseTemplate } from '../../../lib/go-text/template/parse.ts'
+import { TemplateError } from '../../../lib/go-text/template/template-error.ts'
 import { printValue, type Value } from '../../../lib/go-text/template/value.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { encodeJson } from './json.ts'
 
 export interface CompiledFormat {
@@ -83,3 +85,13 @@ const headerFunctions: FunctionTable = new Map([
   ...templateFunctions,
   ...['json', 'split', 'join', 'title', 'lower', 'upper', 'truncate'].map((name) => takesAny(name, ([value]) => value)),
 ])
+
+/** Runs `work`, which compiles or renders a template. @throws {CliError} with `exitCode` instead of a TemplateError */
+export function explainTemplate<T>(work: () => T, exitCode = 1): T {
+  try {
+    return work()
+  } catch (error) {
+    if (!(error instanceof TemplateError)) throw error
+    throw new CliError(`template parsing error: ${error.message}`, exitCode)
+  }
+}

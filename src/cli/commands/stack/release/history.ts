@@ -13,7 +13,7 @@ import { CliError } from '../../../line/cli-error.ts'
 import type { Flags } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { inspect } from '../../../output/inspect.ts'
-import { renderListing, row } from '../../../output/listing.ts'
+import { printListing, row } from '../../../output/listing.ts'
 import { bool, int, list, pointer, string, strings, struct, time } from '../../../output/shapes/shape.ts'
 import { serviceSpecShape } from '../../../output/shapes/swarm.ts'
 import { changeLines } from '../plan-text.ts'
@@ -79,18 +79,15 @@ export async function listHistory(context: Context, flags: Flags, [stack = '']: 
     }),
   )
   const format = flags.text('format') || 'table'
-  context.stdout.write(
-    renderListing({
-      format: format === 'table' && flags.on('quiet') ? '{{.Number}}' : format,
-      quiet: false,
-      table: '{{.Number}}\t{{.State}}\t{{.Cause}}\t{{.CreatedSince}}\t{{.User}}\t{{.Message}}',
-      headers: {
-        ...{ Number: 'RELEASE', State: 'STATE', Cause: 'CAUSE', CreatedAt: 'CREATED AT', CreatedSince: 'CREATED' },
-        ...{ User: 'USER', Message: 'MESSAGE', Reason: 'REASON' },
-      },
-      rows,
-    }),
-  )
+  printListing(context, {
+    format: format === 'table' && flags.on('quiet') ? '{{.Number}}' : format,
+    table: '{{.Number}}\t{{.State}}\t{{.Cause}}\t{{.CreatedSince}}\t{{.User}}\t{{.Message}}',
+    headers: {
+      ...{ Number: 'RELEASE', State: 'STATE', Cause: 'CAUSE', CreatedAt: 'CREATED AT', CreatedSince: 'CREATED' },
+      ...{ User: 'USER', Message: 'MESSAGE', Reason: 'REASON' },
+    },
+    rows,
+  })
 }
 
 function reasonOf({ Reason = '', Steps }: ReleaseJson): string {

@@ -2,12 +2,11 @@
 
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import { isRemoteContext } from '../../../compose/load-build.ts'
 import { loadWatch, type WatchModel } from '../../../compose/load-watch.ts'
 import type { BuildModel, ServiceModel } from '../../../compose/model.ts'
 import { ComposeError, place } from '../../../compose/node.ts'
-import { CliError } from '../../../line/cli-error.ts'
+import { orExplain } from '../../../line/cli-error.ts'
 import type { Environment } from '../../../line/flags.ts'
 import { readText } from '../../../line/text-file.ts'
 import { PathPatterns, pathBelow } from './path-patterns.ts'
@@ -72,13 +71,7 @@ function dockerignoreOf({ directory, context = '.', dockerfile = 'Dockerfile' }:
   const root = withoutLinks(resolve(directory, context))
   const file = [`${resolve(root, dockerfile)}.dockerignore`, join(root, '.dockerignore')].find(existsSync)
   if (file === undefined) return undefined
-  try {
-    const lines = readText(file).split('\n')
-    return new PathPatterns(
-      root,
-      lines.filter((line) => !line.startsWith('#')),
-    )
-  } catch (error) {
-    throw error instanceof ValueError ? new CliError(error.message) : error
-  }
+  const lines = orExplain(() => readText(file)).split('\n')
+  const patterns = lines.filter((line) => !line.startsWith('#'))
+  return new PathPatterns(root, patterns)
 }

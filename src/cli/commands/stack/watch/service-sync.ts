@@ -72,18 +72,8 @@ export class ServiceSync {
       const known = this.#receivers.get(task.containerId)
       if (known) return [task.containerId, Object.assign(known, { task })]
       const container = new TaskContainer(this.#options.access, task.containerId)
-      return [
-        task.containerId,
-        {
-          task,
-          container,
-          version: undefined,
-          isBusy: false,
-          dueCommands: new Set(),
-          running: undefined,
-          failure: undefined,
-        },
-      ]
+      const idle = { version: undefined, isBusy: false, running: undefined, failure: undefined }
+      return [task.containerId, { ...idle, task, container, dueCommands: new Set() }]
     })
     this.#receivers = new Map(receivers)
     this.#send()

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../../api/limits.ts'
 import { readTar } from '../../../../lib/encoding/read-tar.ts'
 import { readStreamStart } from '../../../../lib/files/read-file.ts'
 import type { WatchExec } from '../../../compose/load-watch.ts'
-import { type ApiClient, orUndefined } from '../../../docker/client.ts'
+import { type ApiClient, type ExecState, orUndefined } from '../../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../../docker/cluster-view.ts'
 import type { RequestOptions } from '../../../docker/daemon-link.ts'
 import { CliError } from '../../../line/cli-error.ts'
@@ -84,11 +84,7 @@ export class TaskContainer {
     } finally {
       connection.on('error', () => {}).destroy()
     }
-    const { ExitCode, Running } = await client.json<{ ExitCode: number | null; Running: boolean }>(
-      'GET',
-      `/exec/${Id}/json`,
-      this.#request,
-    )
+    const { ExitCode, Running } = await client.json<ExecState>('GET', `/exec/${Id}/json`, this.#request)
     if (Running || ExitCode === null) throw new CliError(`the connection was lost while ${exec.Cmd[0] ?? ''} ran`)
     return ExitCode
   }

@@ -4,6 +4,7 @@ import type { TaskJson } from '../../../../api/docker-json.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { writeFileDurably } from '../../../../lib/files/durable-file.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
+import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type Flags, parsed, positiveDurationType, quietFlag, switchType, textType } from '../../../line/flags.ts'
@@ -67,10 +68,9 @@ async function readImport(context: Context, flags: Flags): Promise<void> {
   } catch (error) {
     throw new CliError(`cannot write the file: ${errorMessage(error)}`)
   }
-  const count = (size: number, one: string) => `${size} ${one}${size === 1 ? '' : 's'}`
-  note(
-    `${output}: ${[count(file.services.size, 'service'), count(file.networks.size, 'network'), count(file.secrets.size, 'secret'), count(file.configs.size, 'config'), count(file.nodes.size, 'node')].join(', ')}`,
-  )
+  const { services: service, networks: network, secrets: secret, configs: config, nodes: hosts } = file
+  const counts = Object.entries({ service, network, secret, config, node: hosts })
+  note(`${output}: ${counts.map(([noun, { size }]) => countText(size, noun)).join(', ')}`)
 }
 
 /** The contents of secrets are lost with the old Swarm, so the command must fail if the file lacks any. */

@@ -177,12 +177,7 @@ function doubts({ Spec }: ServiceJson, slots: readonly Slot[], hosts: readonly s
 function nodesWithData(places: Places): readonly string[] {
   const pairs = [...places].flatMap(([name, slots]) => hostsOf(slots).map((host) => ({ name, host })))
   return [...groupBy(pairs, ({ host }) => host)]
-    .map(
-      ([host, group]) =>
-        `node ${host} has data of ${group
-          .map(({ name }) => name)
-          .toSorted()
-          .join(', ')}`,
-    )
+    .map(([host, group]) => ({ host, names: group.map(({ name }) => name).toSorted() }))
+    .map(({ host, names }) => `node ${host} has data of ${names.join(', ')}`)
     .toSorted()
 }

@@ -27,19 +27,15 @@ export function notTaken(file: SwarmFile, { swarm, nodes, services }: Target): r
     found.length === 0 ? [] : [`${what} ${found.join(', ')}: ${why}`]
   const hosts = new Map(nodes.map((node) => [node.Description?.Hostname ?? '', node]))
   const away = [...file.nodes.keys()].filter((host) => !hosts.has(host))
-  const managers = [...file.nodes].filter(
-    ([host, { Role }]) => Role !== 'manager' && hosts.get(host)?.Spec.Role === 'manager',
-  )
+  const managers = [...file.nodes]
+    .filter(([host, { Role }]) => Role !== 'manager' && hosts.get(host)?.Spec.Role === 'manager')
+    .map(([host]) => host)
   const jobs = names(({ Mode }) => Boolean(Mode?.ReplicatedJob ?? Mode?.GlobalJob)).filter(
     (name) => !services.has(name),
   )
   return [
     ...list('nodes', away, 'not in this cluster. Apply the file again when they are, for their labels and roles'),
-    ...list(
-      'nodes',
-      managers.map(([host]) => host),
-      'managers here, workers in the file: "node demote" when there are others',
-    ),
+    ...list('nodes', managers, 'managers here, workers in the file: "node demote" when there are others'),
     ...list('plugins', names(isPlugin), 'install them on each node ("docker plugin install")'),
     ...list('jobs', jobs, 'run again here. Take them out of the file if they must not'),
     ...list(

@@ -5,9 +5,9 @@ import type { NodeJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { SecretSpec } from '../../../../api/spec.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
-import { type ApiClient, DaemonError } from '../../../docker/client.ts'
+import { type ApiClient, type ExecState, orUndefined } from '../../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../../docker/cluster-view.ts'
-import { CliError } from '../../../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { frames, STDERR } from '../../../output/frames.ts'
 
 const SERVICE = 'swarmctl-import'
@@ -65,23 +65,17 @@ export async function readSecrets(
   const places = await placesOf(client)
   for (const name of missing) {
     for (const place of (places.get(ids.get(name) ?? '') ?? []).slice(0, TRIES)) {
-      const data = await readFile(context, client, place).catch(notReadable)
-      if (data) contents.set(name, data)
-      if (data) break
+      const data = await readFile(context, client, place).catch(ignoreCliError)
+      if (!data) continue
+      contents.set(name, data)
+      break
     }
   }
   missing = missing.filter((name) => !contents.has(name))
   if (missing.length > 0) {
     try {
-      const read = await readThroughService(
-        context,
-        client,
-        new Map(missing.map((name) => [name, ids.get(name) ?? ''])),
-        {
-          node,
-          image,
-        },
-      )
+      const missingIds = new Map(missing.map((name) => [name, ids.get(name) ?? '']))
+      const read = await readThroughService(context, client, missingIds, { node, image })
       for (const [name, data] of read) contents.set(name, data)
     } catch (error) {
       if (!(error instanceof CliError) || error.exitCode !== 1) throw error
@@ -89,11 +83,6 @@ export async function readSecrets(
     }
   }
   return { contents, unread }
-}
-
-function notReadable(error: unknown): undefined {
-  if (error instanceof CliError) return undefined
-  throw error
 }
 
 /**
@@ -149,11 +138,7 @@ async function readFile(context: Context, client: ApiClient, { container, path }
 async function exitCodeOf(context: Context, client: ApiClient, exec: string): Promise<number | null> {
   const deadlineMs = context.clock.nowMs() + EXIT_MS
   for (;;) {
-    const { Running, ExitCode } = await client.json<{ readonly Running: boolean; readonly ExitCode: number | null }>(
-      'GET',
-      `/exec/${exec}/json`,
-      { headers: CLUSTER_VIEW },
-    )
+    const { Running, ExitCode } = await client.json<ExecState>('GET', `/exec/${exec}/json`, { headers: CLUSTER_VIEW })
     if (!Running || context.clock.nowMs() > deadlineMs) return ExitCode
     await sleep(context.clock, POLL_MS)
   }
@@ -233,11 +218,7 @@ function untilStopped(context: Context): { readonly signal: AbortSignal; end(): 
 }
 
 async function removeService(client: ApiClient): Promise<void> {
-  try {
-    await client.text('DELETE', `/services/${SERVICE}`)
-  } catch (error) {
-    if (!(error instanceof DaemonError) || error.status !== 404) throw error
-  }
+  await orUndefined(client.text('DELETE', `/services/${SERVICE}`))
 }
 
 async function containerOf(context: Context, client: ApiClient, stopped: AbortSignal): Promise<string> {
@@ -277,7 +258,7 @@ async function hasCat(client: ApiClient, image: string): Promise<boolean> {
     for (const path of ['/bin/cat', '/usr/bin/cat']) {
       const found = await client
         .stream('HEAD', `/containers/${Id}/archive`, { query: { path } })
-        .then((response) => response.resume(), notReadable)
+        .then((response) => response.resume(), ignoreCliError)
       if (found) return true
     }
     return false
