@@ -11,7 +11,7 @@ import { CliError } from '../line/cli-error.ts'
 import { type Flags, listType, parsed, switchType, textType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { alignColumns, LISTING } from '../output/table.ts'
-import { checkTail, sinceSeconds } from './service/logs.ts'
+import { sinceSeconds, tailFlag } from './service/logs.ts'
 
 const HEADER = ['TIME', 'USER', 'FROM', 'OUTCOME', 'STACK', 'WHAT']
 /** Fixed column widths for --follow, where lines are printed before the widest cell is known. */
@@ -147,13 +147,7 @@ export const auditCommand: Command = {
       help: 'Show records since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "24h" or "7d")',
     },
     { name: 'stack', type: listType, help: 'Show only records about objects of this stack' },
-    {
-      name: 'tail',
-      short: 'n',
-      type: parsed('string', checkTail),
-      help: 'Number of past records to show',
-      shownDefault: '"all"',
-    },
+    tailFlag('Number of past records to show'),
     { name: 'until', type: textType, help: 'Show records until timestamp or relative time' },
     { name: 'user', type: listType, help: 'Show only requests of this user' },
   ],

@@ -78,7 +78,7 @@ async function logs(context: Context, flags: Flags, [job = '', wanted]: readonly
     throw new CliError(`run ${number} of ${job} has no logs: it had no container, or later runs have replaced them`)
 }
 
-function order(name: string, summary: string): Command {
+function jobAction(name: string, summary: string): Command {
   return {
     name,
     usage: 'JOB [JOB...]',
@@ -146,8 +146,8 @@ export const jobCommands: readonly Command[] = [
     operands: { min: 0, max: 0 },
     run: list,
   },
-  order('pause', 'Keep the schedule of one or more jobs from starting runs'),
-  order('resume', 'End the pause of one or more jobs'),
+  jobAction('pause', 'Keep the schedule of one or more jobs from starting runs'),
+  jobAction('resume', 'End the pause of one or more jobs'),
   {
     name: 'run',
     usage: '[OPTIONS] JOB',
@@ -158,5 +158,5 @@ export const jobCommands: readonly Command[] = [
     completeOperand: 'service',
     run,
   },
-  order('stop', 'Stop the current run of one or more scheduled jobs'),
+  jobAction('stop', 'Stop the current run of one or more scheduled jobs'),
 ]

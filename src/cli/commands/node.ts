@@ -6,17 +6,16 @@ import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Command, Context } from '../command.ts'
-import { NameResolver, reference } from '../docker/names.ts'
+import { reference } from '../docker/names.ts'
 import { CliError, collectErrors } from '../line/cli-error.ts'
 import {
   type Flags,
-  filterFlag,
   inspectFormatFlag,
   keyValues,
   listType,
   prettyFlag,
-  quietFlag,
   switchType,
+  taskListFlags,
   textType,
 } from '../line/flags.ts'
 import { goTimeText, inspect, labelLines } from '../output/inspect.ts'
@@ -109,11 +108,7 @@ async function ps(context: Context, flags: Flags, operands: readonly string[]): 
   })
   if (errors.length === 0 || tasks.length > 0) {
     const { printTasks } = await import('./task-list.ts')
-    await printTasks(context, tasks, new NameResolver(client, !flags.on('no-resolve')), {
-      format: flags.text('format'),
-      quiet: flags.on('quiet'),
-      truncate: !flags.on('no-trunc'),
-    })
+    await printTasks(context, client, tasks, flags)
   }
   if (errors.length > 0) throw new CliError(errors.join('\n'))
 }
@@ -240,13 +235,7 @@ export const nodeCommands: readonly Command[] = [
     summary: 'List tasks running on one or more nodes, defaults to current node',
     examples: `  swarmctl node ps
   swarmctl node ps --filter desired-state=running worker-1`,
-    flags: [
-      filterFlag,
-      { name: 'format', type: textType, help: 'Pretty-print tasks using a Go template' },
-      { name: 'no-resolve', type: switchType, help: 'Do not map IDs to Names' },
-      { name: 'no-trunc', type: switchType, help: 'Do not truncate output' },
-      quietFlag('Only display task IDs'),
-    ],
+    flags: taskListFlags,
     operands: { min: 0, max: undefined },
     completeOperand: 'node',
     run: ps,

@@ -10,7 +10,7 @@ import type { ApiClient } from '../docker/client.ts'
 import { reference } from '../docker/names.ts'
 import { RetryingReader } from '../docker/retrying-reader.ts'
 import { CliError, collectErrors } from '../line/cli-error.ts'
-import { type Flag, type Flags, formatFlag, switchType, uintType } from '../line/flags.ts'
+import { type Flag, type Flags, formatFlag, noWaitFlag, switchType, uintType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { ProgressDisplay } from '../output/progress-display.ts'
@@ -148,12 +148,7 @@ const COMMON_FLAGS: readonly Flag[] = [
     type: uintType,
     help: 'Move so many tasks at a time in the whole cluster (default: the cluster’s setting)',
   },
-  {
-    name: 'detach',
-    short: 'd',
-    type: switchType,
-    help: 'Exit immediately instead of waiting for the tasks to be moved',
-  },
+  noWaitFlag('the tasks to be moved'),
   { name: 'dry-run', type: switchType, help: 'Only show what would be moved' },
   { ...formatFlag, help: "Format the moves as JSON ('json') or using a Go template" },
   {

@@ -24,7 +24,7 @@ import { inspect } from '../output/inspect.ts'
 import { printListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct } from '../output/shapes/shape.ts'
 import { routeRenewCommand } from './route-renew.ts'
-import { checkTail, sinceSeconds } from './service/logs.ts'
+import { sinceSeconds, tailFlag } from './service/logs.ts'
 import { composeFlags, readCompose } from './stack/compose-input.ts'
 
 const SHAPE = struct('route.Route', {
@@ -159,13 +159,7 @@ const routeLogsCommand: Command = {
       type: parsed('list', statusRangesOf),
       help: 'Show only answers with this status (e.g. "404", "5xx" or "400-403")',
     },
-    {
-      name: 'tail',
-      short: 'n',
-      type: parsed('string', checkTail),
-      help: 'Number of past requests to show',
-      shownDefault: '"all"',
-    },
+    tailFlag('Number of past requests to show'),
   ],
   operands: { min: 0, max: 1 },
   completeOperand: 'service',

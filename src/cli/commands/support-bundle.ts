@@ -13,9 +13,8 @@ async function run(context: Context, flags: Flags): Promise<void> {
     throw new CliError('cowardly refusing to write an archive to a terminal: use -o FILE, or redirect')
   }
   const client = await context.client()
-  const chunks: Buffer[] = []
-  for await (const chunk of await client.stream('GET', '/swarmd/support-bundle')) chunks.push(chunk as Buffer)
-  const archive = Buffer.concat(chunks)
+  const response = await client.stream('GET', '/swarmd/support-bundle')
+  const archive = Buffer.concat(await response.toArray())
   if (path === '-') {
     context.endWithReader(BROKEN_PIPE)
     context.stdout.write(archive)

@@ -9,8 +9,10 @@ import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
-import type { NameResolver } from '../docker/names.ts'
+import type { ApiClient } from '../docker/client.ts'
+import { NameResolver } from '../docker/names.ts'
 import { displayImage } from '../docker/reference.ts'
+import type { Flags } from '../line/flags.ts'
 import { printListing, row } from '../output/listing.ts'
 import { capitalize, ellipsis } from '../output/table.ts'
 import { type FailedTask, lastFailed, lastLines } from './last-lines.ts'
@@ -22,20 +24,16 @@ const MAX_CAUSE_WIDTH = 60
 const RECENT_MS = 5 * 60_000
 const ID_WIDTH = 12
 
-export interface TaskListOptions {
-  /** The value of --format. '' selects the format in the user's docker configuration, or else the table. */
-  readonly format: string
-  readonly quiet: boolean
-  readonly truncate: boolean
-}
-
 /** Prints the tasks grouped by slot: the latest task of each slot, and its earlier tasks indented below. */
 export async function printTasks(
   context: Context,
+  client: ApiClient,
   tasks: readonly TaskJson[],
-  names: NameResolver,
-  options: TaskListOptions,
+  flags: Flags,
+  truncate = !flags.on('no-trunc'),
 ): Promise<void> {
+  const names = new NameResolver(client, !flags.on('no-resolve'))
+  const quiet = flags.on('quiet')
   const named = await Promise.all(
     tasks.map(async (task) => {
       const service = await names.service(task.ServiceID ?? '')
@@ -45,18 +43,18 @@ export async function printTasks(
   named.sort(
     (a, b) => compareNatural(a.name, b.name) || parseTime(b.task.CreatedAt ?? '') - parseTime(a.task.CreatedAt ?? ''),
   )
-  const format = options.format || (options.quiet ? '' : (context.config.tasksFormat ?? ''))
+  const format = flags.text('format') || (quiet ? '' : (context.config.tasksFormat ?? ''))
   const indent = format === '' || format.startsWith('table') ? ' \\_ ' : ''
   const rows = []
   for (const [i, { task, name }] of named.entries()) {
     const shown = named[i - 1]?.name === name ? indent + name : name
     const spec = task.Status.PortStatus?.Ports ? await names.serviceSpec(task.ServiceID ?? '') : undefined
     const node = await names.node(task.NodeID ?? '')
-    rows.push(taskRow(task, { name: shown, node, spec }, context.clock.wallMs(), options.truncate))
+    rows.push(taskRow(task, { name: shown, node, spec }, context.clock.wallMs(), truncate))
   }
   printListing(context, {
     format,
-    quiet: options.quiet,
+    quiet,
     table: '{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Reason}}\t{{.Ports}}',
     raw: 'id: {{.ID}}\\nname: {{.Name}}\\nimage: {{.Image}}\\nnode: {{.Node}}\\ndesired_state: {{.DesiredState}}\\ncurrent_state: {{.CurrentState}}\\nerror: {{.Error}}\\nports: {{.Ports}}\\n',
     quietRaw: 'id: {{.ID}}',
@@ -75,8 +73,8 @@ export async function printTasks(
     rows,
   })
   // Log lines of failed tasks are only for human readers. They go to stderr, so that stdout contains only the table.
-  if (format !== '' || options.quiet || (options.truncate && !context.stdout.isTTY)) return
-  const said = options.truncate ? '' : tasks.map(({ Status }) => causeLine(Status.Cause, 'with-output')).join('\n')
+  if (format !== '' || quiet || (truncate && !context.stdout.isTTY)) return
+  const said = truncate ? '' : tasks.map(({ Status }) => causeLine(Status.Cause, 'with-output')).join('\n')
   const lines = await lastLines(context, inTrouble(named, context.clock.wallMs()), said)
   if (lines.length > 0) context.stderr.write(`\n${lines.join('\n')}\n`)
 }

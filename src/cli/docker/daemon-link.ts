@@ -178,13 +178,13 @@ export async function readAll(response: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString()
 }
 
-const BEAT_MS = 20_000
+const TICK_MS = 20_000
 /**
- * The number of timer ticks ("beats") without an answer after which the daemon counts as frozen. Ticks are counted instead of elapsed time,
- * so that a pause of this process, as after Ctrl-Z, counts as only one beat.
+ * The number of timer ticks without an answer after which the daemon counts as frozen. Ticks are counted instead of elapsed time,
+ * so that a pause of this process, as after Ctrl-Z, counts as only one tick.
  */
-const SILENT_BEATS = 6
-const SILENCE_MS: number = BEAT_MS * SILENT_BEATS
+const SILENT_TICKS = 6
+const SILENCE_MS: number = TICK_MS * SILENT_TICKS
 
 /**
  * Ends the requests to a daemon that is frozen, or behind a dead link: it neither answers nor closes its connections. A request may be slow
@@ -196,7 +196,7 @@ class LivenessProbe {
   readonly #watched = new Set<() => void>()
   #timer: Timer | undefined
   #pinging: AbortController | undefined
-  #silentBeats = 0
+  #silentTicks = 0
 
   /** @param ping resolves at any answer of the daemon */
   constructor(clock: Clock, ping: (signal: AbortSignal) => Promise<unknown>) {
@@ -206,40 +206,40 @@ class LivenessProbe {
 
   /** Once true, it stays true, so that a command with many requests waits only once. */
   get hasStopped(): boolean {
-    return this.#silentBeats >= SILENT_BEATS
+    return this.#silentTicks >= SILENT_TICKS
   }
 
   /** Call this for any data from the daemon, which proves that the daemon is alive. */
   readonly hear = (): void => {
-    if (!this.hasStopped) this.#silentBeats = 0
+    if (!this.hasStopped) this.#silentTicks = 0
   }
 
   /** Calls `giveUp` if the daemon falls silent. @returns a function that ends the watch */
   watch(giveUp: () => void): () => void {
     this.#watched.add(giveUp)
-    this.#timer ??= this.#nextBeat()
+    this.#timer ??= this.#nextTick()
     return () => {
       this.#watched.delete(giveUp)
       if (this.#watched.size === 0) this.#rest()
     }
   }
 
-  #nextBeat(): Timer {
-    return this.#clock.setTimer(BEAT_MS, () => {
-      this.#silentBeats++
+  #nextTick(): Timer {
+    return this.#clock.setTimer(TICK_MS, () => {
+      this.#silentTicks++
       if (this.hasStopped) {
         this.#rest()
         for (const giveUp of this.#watched) giveUp()
         return
       }
-      this.#timer = this.#nextBeat()
+      this.#timer = this.#nextTick()
       if (!this.#pinging) void this.#probe()
     })
   }
 
   async #probe(): Promise<void> {
     this.#pinging = new AbortController()
-    // A failed ping counts as one more beat without an answer.
+    // A failed ping counts as one more tick without an answer.
     await this.#ping(this.#pinging.signal).then(this.hear, () => {})
     this.#pinging = undefined
   }

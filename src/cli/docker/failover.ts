@@ -16,7 +16,7 @@ export interface WholeAnswer extends Pick<IncomingMessage, 'statusCode' | 'statu
 }
 
 /** After this time without an answer, the manager is pinged. If the ping also takes this long, another manager is tried. */
-const DOUBT_MS = 2_000
+const SUSPECT_AFTER_MS = 2_000
 
 export class Failover {
   readonly #links: readonly DaemonLink[]
@@ -61,7 +61,7 @@ export class Failover {
       !(request.body instanceof Readable) &&
       (request.method === 'GET' || !isSent)
     const [abandoned, settled] = [new AbortController(), new AbortController()]
-    void this.#doubt(link, settled.signal, isRepeatable, abandoned)
+    void this.#switchIfSilent(link, settled.signal, isRepeatable, abandoned)
     const signal = request.signal ? AbortSignal.any([request.signal, abandoned.signal]) : abandoned.signal
     try {
       return await link.send({ ...request, signal }, () => {
@@ -81,18 +81,18 @@ export class Failover {
   }
 
   /** Abandons a request to an unresponsive manager as soon as another manager answers. */
-  async #doubt(
+  async #switchIfSilent(
     link: DaemonLink,
     settled: AbortSignal,
     isRepeatable: () => boolean,
     abandoned: AbortController,
   ): Promise<void> {
     for (;;) {
-      await sleep(this.#clock, DOUBT_MS, settled)
+      await sleep(this.#clock, SUSPECT_AFTER_MS, settled)
       if (settled.aborted || !isRepeatable()) return
       const links = [link, ...this.#links.filter((other) => other !== link)]
       const greet = (one: DaemonLink, lost: AbortSignal) => this.#greet(one, AbortSignal.any([lost, settled]))
-      const chosen = await firstAnswer(links, greet, this.#clock, DOUBT_MS).catch(() => link)
+      const chosen = await firstAnswer(links, greet, this.#clock, SUSPECT_AFTER_MS).catch(() => link)
       if (settled.aborted) return
       if (chosen === link) continue
       this.#chosen = Promise.resolve(chosen)
@@ -120,7 +120,7 @@ export class Failover {
     const { swarm = 'active/manager' } = answer.headers
     if (swarm !== 'active/manager') throw new ConnectionError(`it is not a manager (${String(swarm)})`)
     // A manager without a leader is delayed, so that it is chosen only if no other manager answers in this time.
-    if (answer.headers[NO_LEADER_HEADER] !== undefined) await sleep(this.#clock, DOUBT_MS, signal)
+    if (answer.headers[NO_LEADER_HEADER] !== undefined) await sleep(this.#clock, SUSPECT_AFTER_MS, signal)
     return link
   }
 }

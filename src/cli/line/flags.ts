@@ -147,6 +147,20 @@ export const filterFlag: Flag = {
 }
 export const quietFlag = (help: string): Flag => ({ name: 'quiet', short: 'q', type: switchType, help })
 
+/** The flag --detach. `awaited` completes its help, as in "the service to converge". */
+export function noWaitFlag(awaited: string): Flag {
+  return { name: 'detach', short: 'd', type: switchType, help: `Exit immediately instead of waiting for ${awaited}` }
+}
+
+/** The flags of `service ps` and `node ps`. */
+export const taskListFlags: readonly Flag[] = [
+  filterFlag,
+  { name: 'format', type: textType, help: 'Pretty-print tasks using a Go template' },
+  { name: 'no-resolve', type: switchType, help: 'Do not map IDs to Names' },
+  { name: 'no-trunc', type: switchType, help: 'Do not truncate output' },
+  quietFlag('Only display task IDs'),
+]
+
 /** The flags before the name of the command. They select the daemon, the connection to it, and the user whose rights apply. */
 export const globalFlags: readonly Flag[] = [
   { name: 'as', type: textType, help: 'Act with the rights of this user (admins only)' },

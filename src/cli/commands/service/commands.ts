@@ -8,16 +8,7 @@ import type { Command, Context } from '../../command.ts'
 import { type ApiClient, ignoreDaemonError, orUndefined } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError, orExplain } from '../../line/cli-error.ts'
-import {
-  type Flags,
-  filterFlag,
-  inspectFormatFlag,
-  parsed,
-  prettyFlag,
-  quietFlag,
-  switchType,
-  textType,
-} from '../../line/flags.ts'
+import { type Flags, inspectFormatFlag, prettyFlag, switchType, taskListFlags, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
@@ -28,7 +19,7 @@ import { createSpec } from './create-spec.ts'
 import { createFlags, detachFlag, quietProgressFlag, updateCommandFlags } from './flags.ts'
 import { resolveImage } from './image-digest.ts'
 import { listTasks, serviceListCommand } from './listing.ts'
-import { checkTail, logs } from './logs.ts'
+import { logs, tailFlag } from './logs.ts'
 import { prettyService } from './pretty.ts'
 import { pruneLogsCommand } from './prune-logs.ts'
 import { Removals } from './removals.ts'
@@ -245,13 +236,7 @@ export const logsCommand: Command = {
       type: textType,
       help: 'Show logs since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)',
     },
-    {
-      name: 'tail',
-      short: 'n',
-      type: parsed('string', checkTail),
-      help: 'Number of lines to show from the end of the logs',
-      shownDefault: '"all"',
-    },
+    tailFlag('Number of lines to show from the end of the logs'),
     { name: 'timestamps', short: 't', type: switchType, help: 'Show timestamps' },
     { name: 'until', type: textType, help: 'Show logs before a timestamp, or a relative time as for --since' },
   ],
@@ -291,13 +276,7 @@ export const serviceCommands: readonly Command[] = [
     summary: 'List the tasks of one or more services',
     examples: `  swarmctl service ps web
   swarmctl service ps --no-trunc --filter desired-state=running web`,
-    flags: [
-      filterFlag,
-      { name: 'format', type: textType, help: 'Pretty-print tasks using a Go template' },
-      { name: 'no-resolve', type: switchType, help: 'Do not map IDs to Names' },
-      { name: 'no-trunc', type: switchType, help: 'Do not truncate output' },
-      quietFlag('Only display task IDs'),
-    ],
+    flags: taskListFlags,
     operands: OPERANDS_SOME,
     completeOperand: 'service',
     run: listTasks,

@@ -11,6 +11,7 @@ import {
   intType,
   labelType,
   listType,
+  noWaitFlag,
   parsed,
   positiveDurationType,
   quietFlag,
@@ -50,12 +51,7 @@ const hostType: FlagType = { name: 'list', accept: normalizeExtraHost }
 const ipType: FlagType = { name: 'list', accept: normalizeIp }
 const searchType: FlagType = { name: 'list', accept: normalizeDnsSearch }
 
-export const detachFlag: Flag = {
-  name: 'detach',
-  short: 'd',
-  type: switchType,
-  help: 'Exit immediately instead of waiting for the service to converge',
-}
+export const detachFlag: Flag = noWaitFlag('the service to converge')
 export const quietProgressFlag: Flag = quietFlag('Suppress progress output')
 
 function updateFlags(prefix: 'update' | 'rollback', creating: boolean): Flag[] {

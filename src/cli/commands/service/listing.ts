@@ -7,7 +7,6 @@ import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { NameResolver } from '../../docker/names.ts'
 import { displayImage } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf, type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
@@ -187,13 +186,8 @@ export async function listTasks(context: Context, flags: Flags, operands: readon
     service: { ...given.service, ...anyOf(ids) },
   }
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters })
-  const quiet = flags.on('quiet')
   const { printTasks } = await import('../task-list.ts')
-  await printTasks(context, tasks, new NameResolver(client, !flags.on('no-resolve')), {
-    format: flags.text('format'),
-    quiet,
-    truncate: !flags.on('no-trunc') && !quiet,
-  })
+  await printTasks(context, client, tasks, flags, !flags.on('no-trunc') && !flags.on('quiet'))
   if (missing.length > 0) throw new CliError(missing.join('\n'))
 }
 

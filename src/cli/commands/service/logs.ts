@@ -13,7 +13,7 @@ import { type ApiClient, DaemonError, isDockerEngine, orUndefined } from '../../
 import type { RequestOptions } from '../../docker/daemon-link.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Flags } from '../../line/flags.ts'
+import { type Flag, type Flags, parsed } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { frames, STDERR } from '../../output/frames.ts'
 
@@ -274,7 +274,8 @@ function parseDetails(text: string): Map<string, string> {
   )
 }
 
-/** The value of --tail: "all" or a number. @throws {ValueError} */
-export function checkTail(text: string): unknown {
-  return text === 'all' ? text : parseInt64(text)
+/** The flag --tail, whose value is "all" or a number. */
+export function tailFlag(help: string): Flag {
+  const type = parsed('string', (text) => text === 'all' || parseInt64(text))
+  return { name: 'tail', short: 'n', type, help, shownDefault: '"all"' }
 }

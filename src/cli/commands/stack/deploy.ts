@@ -27,7 +27,7 @@ import {
 } from './desired-stack.ts'
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
-import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
+import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
 import { releaseFlags } from './release/release-flags.ts'
@@ -150,7 +150,7 @@ async function asPlanned(
   await requireManager(client)
   const sendImages = await buildPlannedImages(context, client, flags, stack, kept.desired.services)
   const plan = await makePlan(client, stack, wantedStack(kept.desired))
-  requireUnmoved(stack, kept.plan, plan)
+  requireUnchanged(stack, kept.plan, plan)
   const given = flags.changed('compose-file')
     ? async () => convertSecrets(stack, await readCompose(context, flags, { onWarning: () => {} }))
     : undefined

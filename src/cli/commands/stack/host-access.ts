@@ -24,7 +24,7 @@ export function withoutHostAccess(services: readonly WantedService[], cluster: S
   const lines: string[] = []
   const allowed = services.map((service) => {
     const { Name = '', Labels = {} } = service.Spec
-    const { labels, names } = harmless(Labels)
+    const { labels, names } = withoutAccessLabels(Labels)
     if (names.length === 0) return service
     lines.push(`  ${Name}: ${names.join(', ')}`)
     return { ...service, Spec: { ...service.Spec, Labels: labels } }
@@ -42,9 +42,9 @@ export function withoutHostAccess(services: readonly WantedService[], cluster: S
  *   replace the service's tasks by tasks without the setting
  */
 export function refuseLostAccess(wanted: readonly WantedService[], current: readonly ServiceJson[]): void {
-  const held = new Map(current.map(({ Spec }) => [Spec.Name, harmless(Spec.Labels ?? {}).names]))
+  const held = new Map(current.map(({ Spec }) => [Spec.Name, withoutAccessLabels(Spec.Labels ?? {}).names]))
   const lines = wanted.flatMap(({ Spec: { Name, Labels = {} } }) => {
-    const lost = harmless(Labels).names.filter((name) => held.get(Name)?.includes(name))
+    const lost = withoutAccessLabels(Labels).names.filter((name) => held.get(Name)?.includes(name))
     return lost.length === 0 ? [] : [`  ${Name}: ${lost.join(', ')}`]
   })
   if (lines.length === 0) return
@@ -57,7 +57,7 @@ export function refuseLostAccess(wanted: readonly WantedService[], current: read
  * Removes the labels that give a container access to its node, and returns the names of their settings. Labels of privileged hooks are
  * kept, because a service must not start without its hooks; the cluster then refuses the service.
  */
-function harmless(labels: Labels): { readonly labels: Labels; readonly names: readonly string[] } {
+function withoutAccessLabels(labels: Labels): { readonly labels: Labels; readonly names: readonly string[] } {
   const powerful = Object.entries(labels).filter(
     ([label, value]) => label.startsWith(CONTAINER_LABEL_PREFIX) && powerfulLabel({ [label]: value }),
   )

@@ -4,7 +4,6 @@ import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import type { Context } from '../../command.ts'
-import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
@@ -37,11 +36,7 @@ export async function listStackTasks(context: Context, flags: Flags, operands: r
   const client = await context.client()
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters: stackFilters(stack, flags.filters()) })
   if (tasks.length === 0) throw new CliError(`nothing found in stack: ${stack}`)
-  await printTasks(context, tasks, new NameResolver(client, !flags.on('no-resolve')), {
-    format: flags.text('format'),
-    quiet: flags.on('quiet'),
-    truncate: !flags.on('no-trunc'),
-  })
+  await printTasks(context, client, tasks, flags)
 }
 
 export async function listStackServices(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {

@@ -87,7 +87,7 @@ export async function withContents(
 }
 
 /** @throws {CliError} with the name of each object that has changed since the plan was made */
-export function requireUnmoved(stack: string, then: StackPlan, now: StackPlan): void {
+export function requireUnchanged(stack: string, then: StackPlan, now: StackPlan): void {
   const key = ({ Kind, Name }: BaseObject) => `${Kind} ${Name}`
   const before = new Map(then.Base.map((each) => [key(each), each]))
   const after = new Map(now.Base.map((each) => [key(each), each]))

@@ -69,13 +69,10 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
   }
   let isComplete = await removeServices(context, client, services)
   isComplete = (await removeEach(context, client, [...secrets, ...configs])) && isComplete
-  const isFinal = !wait
-  const held = await removeNetworks(context, client, networks, isFinal)
-  if (wait) {
-    isComplete = (await waitForTasks(context, client, stack, services)) && isComplete
-    return (await removeNetworks(context, client, held, true)).length === 0 && isComplete
-  }
-  return held.length === 0 && isComplete
+  const held = await removeNetworks(context, client, networks, !wait)
+  if (!wait) return held.length === 0 && isComplete
+  isComplete = (await waitForTasks(context, client, stack, services)) && isComplete
+  return (await removeNetworks(context, client, held, true)).length === 0 && isComplete
 }
 
 const VOLUME_IN_USE = /volume is in use/

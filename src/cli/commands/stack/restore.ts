@@ -59,12 +59,12 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
   }
   const isMissing = ({ kind, spec }: Of<Kind>): boolean => !there[kind].includes(spec.Name ?? '')
   const backup: StackBackup = { stack, objects: [...networks, ...payloads], services, isMissing }
-  const asRelease = services.some(isMissing) && (await takesRestore(client, backup))
+  const asRelease = services.some(isMissing) && (await canRestoreAsRelease(client, backup))
   await (asRelease ? restoreAsRelease : restoreOneByOne)(context, client, backup)
 }
 
 /** Whether the leader can restore the services as one release. Such a release does not run the services' migrations again. */
-async function takesRestore(client: ApiClient, { stack, services }: StackBackup): Promise<boolean> {
+async function canRestoreAsRelease(client: ApiClient, { stack, services }: StackBackup): Promise<boolean> {
   const nothing = { Networks: [], Secrets: [], Configs: [], Services: [], Prune: false }
   const { Surplus, Base } = await makePlan(client, stack, nothing)
   const present = Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
@@ -136,7 +136,7 @@ async function missingServices(
   }
   const idOf: IdOf = (path, id = '') => (names.has(id) ? (ids.get(`${path} ${names.get(id)}`) ?? '') : id)
   return services.filter(isMissing).map(({ spec, registryAuth }) => ({
-    Spec: pointedAnew(spec, names, idOf),
+    Spec: withNewIds(spec, names, idOf),
     ...(registryAuth !== '' && { RegistryAuth: registryAuth }),
   }))
 }
@@ -160,7 +160,7 @@ function usedBy({ TaskTemplate, Networks = [] }: ServiceSpec): readonly string[]
 /**
  * Replaces the ids of networks, secrets and configs in the spec, because objects that were created again have new ids.
  */
-function pointedAnew(spec: ServiceSpec, names: ReadonlyMap<string, string>, idOf: IdOf): ServiceSpec {
+function withNewIds(spec: ServiceSpec, names: ReadonlyMap<string, string>, idOf: IdOf): ServiceSpec {
   const onNetworks = ({ Networks }: Pick<ServiceSpec, 'Networks'>) =>
     Networks && {
       Networks: Networks.map(({ Target = '', ...rest }) => ({ ...rest, Target: names.get(Target) ?? Target })),

@@ -52,9 +52,7 @@ async function fetchBackup(client: ApiClient, flags: Flags, recipient: string): 
   const snapshot = flags.uint('snapshot')
   const path = snapshot === undefined ? '/swarmd/backup' : `/swarmd/snapshots/${snapshot}/backup`
   const response = await client.stream('GET', path, { query: { recipient } })
-  const chunks: Buffer[] = []
-  for await (const chunk of response) chunks.push(chunk as Buffer)
-  const sealed = Buffer.concat(chunks)
+  const sealed = Buffer.concat(await response.toArray())
   if (sealed.length === Number(response.headers['content-length'])) return sealed
   throw new CliError('the connection to the manager ended before the backup was whole')
 }

@@ -10,7 +10,7 @@ import type { Command, Context } from '../../command.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { type Flags, switchType } from '../../line/flags.ts'
+import { type Flags, noWaitFlag, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { caFlags, changedCaConfig, pemFileType, readPem, updateSwarm } from './flags.ts'
@@ -132,12 +132,7 @@ export const caCommand: Command = {
       help: 'Path to the PEM-formatted root CA certificate to use for the new cluster',
     },
     { name: 'ca-key', type: pemFileType, help: 'Path to the PEM-formatted root CA key to use for the new cluster' },
-    {
-      name: 'detach',
-      short: 'd',
-      type: switchType,
-      help: 'Exit immediately instead of waiting for the root rotation to converge',
-    },
+    noWaitFlag('the root rotation to converge'),
     { name: 'quiet', short: 'q', type: switchType, help: 'Suppress progress output' },
     {
       name: 'rotate',

@@ -116,15 +116,14 @@ async function init(context: Context, flags: Flags): Promise<void> {
 
 /** Flags that `swarm init --from-backup` refuses, because the backup contains these settings. */
 const NOT_WITH_BACKUP = [
-  ...specFlags,
+  ...specFlags.map(({ name }) => name).filter((name) => !LABEL_FLAG_NAMES.includes(name)),
   'autolock',
   'data-path-port',
   'default-addr-pool',
   'default-addr-pool-mask-length',
+  'force-new-cluster',
+  'from-snapshot',
 ]
-  .map((flag) => (typeof flag === 'string' ? flag : flag.name))
-  .filter((name) => !LABEL_FLAG_NAMES.includes(name))
-  .concat('force-new-cluster', 'from-snapshot')
 
 async function restore(context: Context, flags: Flags): Promise<void> {
   const other = NOT_WITH_BACKUP.find((name) => flags.changed(name))

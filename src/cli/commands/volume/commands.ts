@@ -12,6 +12,7 @@ import {
   filterFlag,
   formatFlag,
   inspectFormatFlag,
+  noWaitFlag,
   quietFlag,
   switchType,
   textType,
@@ -166,12 +167,7 @@ async function use(context: Context, _flags: Flags, [volume = '']: readonly stri
   context.stdout.write(`Tasks go on with ${Used.join(' and ')}.${kept}\n`)
 }
 
-const detachFlag: Flag = {
-  name: 'detach',
-  short: 'd',
-  type: switchType,
-  help: 'Exit immediately instead of waiting for the end',
-}
+const detachFlag: Flag = noWaitFlag('the end')
 
 export const volumeCommands: readonly Command[] = [
   {

@@ -61,7 +61,7 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
   }
   if (release.State === 'running' && context.interrupted().aborted) {
     if (!options.quiet) context.stdout.write(`${backgroundText(release.Stack)}\n`)
-    requirePerson(context, `${titleOf(release)} is not live yet`)
+    failUnlessInteractive(context, `${titleOf(release)} is not live yet`)
     return false
   }
   const failure = await failureText(context, watched, options.timeoutMs)
@@ -85,12 +85,12 @@ async function awaitUnchanged(
     .sort((a, b) => compareText(a.name, b.name))
   await waitForServices(context, release.Stack, deployed, choice)
   if (!context.interrupted().aborted) return true
-  requirePerson(context, `The services of stack ${release.Stack} have not converged yet`)
+  failUnlessInteractive(context, `The services of stack ${release.Stack} have not converged yet`)
   return false
 }
 
 /** Makes Ctrl-C an error unless a person is at a terminal, because a cancelled CI job would take exit code 0 for a live release. */
-function requirePerson(context: Context, message: string): void {
+function failUnlessInteractive(context: Context, message: string): void {
   if (!context.stdout.isTTY || context.environment.CI) throw new CliError(message, INTERRUPTED_EXIT_CODE)
 }
 

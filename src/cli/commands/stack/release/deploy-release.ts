@@ -114,7 +114,7 @@ class Deployment {
     try {
       return await watch.whenFree(async (isRepeated) => {
         if (isRepeated && !choice.isPlanFixed) this.#adopt(await this.#planAgain())
-        return await this.#askDespiteOthers()
+        return await this.#sendWithReplanning()
       })
     } catch (error) {
       if (isRefusal(error)) await this.#removeCreated()
@@ -171,7 +171,7 @@ class Deployment {
   }
 
   /** Sends the release. After a refusal, makes a new plan; if that plan shows that somebody else has changed the objects, tries again. */
-  async #askDespiteOthers(): Promise<ReleaseAnswer> {
+  async #sendWithReplanning(): Promise<ReleaseAnswer> {
     for (let plans = 1; ; plans++) {
       try {
         return await this.#ask()
@@ -180,7 +180,7 @@ class Deployment {
         const next = await this.#planAgain().catch((second: unknown) => {
           throw second instanceof CliError ? error : second
         })
-        if (!hasMoved(this.#plan, next, this.#created.all)) throw error
+        if (!changedByOthers(this.#plan, next, this.#created.all)) throw error
         this.#parts.context.stdout.write(`Stack ${next.Stack} has changed meanwhile: planning again\n`)
         this.#adopt(next)
       }
@@ -246,7 +246,7 @@ class Deployment {
 }
 
 /** Whether somebody else has created, relabelled or removed an object between the two plans. */
-function hasMoved(before: StackPlan, after: StackPlan, created: readonly Removal[]): boolean {
+function changedByOthers(before: StackPlan, after: StackPlan, created: readonly Removal[]): boolean {
   const isObject = ({ Kind }: BaseObject): boolean => Kind !== 'service'
   const now = new Set(after.Base.filter(isObject).map(({ ID }) => ID))
   const planned = before.Base.filter(isObject).map(({ ID }) => ID)

@@ -2,15 +2,10 @@
 
 import { LIMITS } from '../../../../api/limits.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { type Flag, type Flags, positiveDurationType, switchType, textType } from '../../../line/flags.ts'
+import { type Flag, type Flags, noWaitFlag, positiveDurationType, textType } from '../../../line/flags.ts'
 import type { WaitOptions } from '../wait.ts'
 
-export const detachFlag: Flag = {
-  name: 'detach',
-  short: 'd',
-  type: switchType,
-  help: 'Exit immediately instead of waiting for the stack services to converge',
-}
+export const detachFlag: Flag = noWaitFlag('the stack services to converge')
 
 export const messageFlag: Flag = {
   name: 'message',

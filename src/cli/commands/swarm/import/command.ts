@@ -7,7 +7,15 @@ import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { type Flags, parsed, positiveDurationType, quietFlag, switchType, textType } from '../../../line/flags.ts'
+import {
+  type Flags,
+  noWaitFlag,
+  parsed,
+  positiveDurationType,
+  quietFlag,
+  switchType,
+  textType,
+} from '../../../line/flags.ts'
 import { applyImport } from './apply.ts'
 import { findPlaces } from './find-places.ts'
 import { only, onlyFlag } from './only.ts'
@@ -90,12 +98,7 @@ export const importCommand: Command = {
   swarmctl swarm import --apply swarm.yml --only stack=shop`,
   flags: [
     { name: 'apply', type: textType, help: 'Make what this file says, after showing it' },
-    {
-      name: 'detach',
-      short: 'd',
-      type: switchType,
-      help: 'Exit immediately instead of waiting for the services to converge',
-    },
+    noWaitFlag('the services to converge'),
     {
       name: 'image',
       type: textType,

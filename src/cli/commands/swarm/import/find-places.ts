@@ -59,7 +59,7 @@ export function findPlaces(sources: PlaceSources): FoundPlaces {
     const found = new Map(known.map(({ slot, host }, at) => [keepsNumbers ? slot : at + 1, host]))
     const own = found.size > 0 ? found : onlyNode(service, sources)
     if (own.size > 0) places.set(name, own)
-    notes.push(...doubts(service, slots, hostsOf(own)).map((text) => `service ${name}: ${text}`))
+    notes.push(...placeWarnings(service, slots, hostsOf(own)).map((text) => `service ${name}: ${text}`))
     if (sources.records && keepsNumbers && hostsOf(own).length > 1) {
       notes.push(
         `service ${name}: Docker's Swarm cannot return each replica to its own volume. Before you go back to it, bring these volumes to one node ("${PROGRAM} volume move") and save the file again`,
@@ -147,7 +147,7 @@ function onlyNode({ Spec }: ServiceJson, { nodes, ownVolumes }: PlaceSources): R
 }
 
 /** Returns the reasons why the user should check the recorded hosts of a service before removing the old Swarm. */
-function doubts({ Spec }: ServiceJson, slots: readonly Slot[], hosts: readonly string[]): readonly string[] {
+function placeWarnings({ Spec }: ServiceJson, slots: readonly Slot[], hosts: readonly string[]): readonly string[] {
   const lost = slots.flatMap(({ record }) => {
     if (record?.State === 'missing') return [`the volume ${record.Name} was removed from node ${record.Node}`]
     if (record?.State !== 'unreachable') return []
