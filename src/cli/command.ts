@@ -11,7 +11,7 @@ import type { Environment, Flag, Flags, ObjectKind } from './line/flags.ts'
 /** How many operands a command takes. */
 export interface Operands {
   readonly min: number
-  /** undefined: any number. */
+  /** The most operands; undefined if there is no limit. */
   readonly max: number | undefined
 }
 
@@ -57,7 +57,7 @@ export interface Context {
    * After this call, a closed pipe ends the command with the given code. Use it if a command streams, or waits for its output to drain.
    */
   endWithReader(exitCode: 0 | typeof BROKEN_PIPE): void
-  /** Connects on the first call. */
+  /** Returns the client of the selected daemon, which the first call creates. */
   client(): Promise<ApiClient>
   /** Opens a raw connection to the daemon. Nothing has been sent on it yet. */
   dial(): Promise<Duplex>

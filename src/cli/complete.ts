@@ -33,7 +33,7 @@ export async function complete(words: readonly string[], makeContext: (globals: 
     .join('')
 }
 
-/** `first` is the command's first operand, if the user has typed it. */
+/** Lists the names of the objects of one kind. `first` is the command's first operand, if the user has typed it. */
 type Names = (kind: ObjectKind, first?: string) => Promise<readonly Candidate[]>
 
 async function candidatesFor(root: UnfinishedLine, current: string, names: Names): Promise<readonly Candidate[]> {

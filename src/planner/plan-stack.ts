@@ -36,7 +36,7 @@ export interface CurrentPayload extends Omit<WantedPayload, 'Digest'> {
   readonly Version: number
   /** the hash of the contents, as in `WantedPayload.Digest`; undefined if the daemon does not reveal the contents */
   readonly Digest: string | undefined
-  /** An HTTP route uses the object. Routes always use the newest version, so a stack cannot return to an older version. */
+  /** Whether an HTTP route uses the object. Routes always use the newest version, so the plan must not reuse an older version of it. */
   readonly isRouted?: boolean
 }
 

@@ -29,8 +29,8 @@ export function guardGaps(all: readonly NamedRoute[]): readonly GuardGap[] {
 }
 
 /**
- * Compares the guards of a canary, which is a route with a weight, with those of the main service on the same path. The warning about a
- * guard that the canary lacks must come while the main service exists, because nothing records its guards once it is removed.
+ * Compares the guards of a canary, which is a route with a weight, with those of the main service on the same path. A guard that the canary
+ * lacks is reported while the main service still exists, because that service's guards are unknown once it is removed.
  */
 function canaryGaps(canary: NamedRoute, ofHost: readonly NamedRoute[]): readonly GuardGap[] {
   if (canary.route.steps.some(({ kind }) => kind === 'redirect')) return []
@@ -70,7 +70,7 @@ function guardsOf({ route }: NamedRoute): readonly string[] {
  */
 function hostGaps(wide: NamedRoute, byHost: ReadonlyMap<string, readonly NamedRoute[]>): readonly GuardGap[] {
   const { scheme, path, priority, match } = wide.route
-  // Only our own labels use `folder`, and for them an exact host name takes precedence by design.
+  // Only routes from `io.swarmctl` labels match by `folder`, and for those routes an exact host name takes precedence by design.
   if (match === 'folder') return []
   const isCopy = ({ service, route }: NamedRoute): boolean =>
     service === wide.service && route.scheme === scheme && route.priority === priority && route.path === path

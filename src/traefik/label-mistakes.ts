@@ -57,7 +57,7 @@ export function portMistakes(route: Route, ports: readonly number[]): readonly s
     return [
       `${taken}, in plain HTTP: the port in a route is the container's, so remove it, or set ${HTTP_LABEL}.protocol=https if the container speaks HTTPS`,
     ]
-  // `folder` identifies our own labels, the only ones that put a port into a URL.
+  // Only routes from `io.swarmctl` labels match by `folder`, and only those labels write a port into a URL.
   if (port === 80 && route.match === 'folder' && ports.length > 0 && !ports.includes(80))
     return [
       `${taken}, but its known ports are ${ports.join(', ')}: the port in a route is the container's, not the proxy's`,

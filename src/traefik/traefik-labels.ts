@@ -39,7 +39,7 @@ const KNOWN: readonly RegExp[] = [
   /^traefik\.http\.services\.[^.]+\.loadbalancer\.sticky(\.cookie(\.(name|path|domain|maxage|httponly|secure|samesite))?)?$/,
   /^traefik\.http\.middlewares\./,
 ]
-/** An unknown label with such an ending may be meant to restrict access to a router. */
+/** Matches unknown labels whose ending suggests that they are meant to restrict access to a router. */
 const GUARDING =
   /^traefik\.(?!tcp|udp|frontend)[^.]+\..*\.(middlewares?|parentrefs|tls\.(options?|clientauth.*))(\[\d+\])?$/
 const HINTS: readonly (readonly [RegExp, string])[] = [
@@ -54,7 +54,7 @@ const PUBLIC_NAME =
 interface Reading {
   readonly services: Sections
   readonly middleware: (name: string) => Middleware | undefined
-  /** the options from our own labels for tasks that serve HTTPS */
+  /** the TLS options that `io.swarmctl` labels set for tasks that serve HTTPS */
   readonly tls: () => RouteOptions
   readonly problems: Set<string>
 }

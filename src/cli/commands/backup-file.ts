@@ -11,7 +11,7 @@ import { type Flag, type Flags, textType } from '../line/flags.ts'
 import { linesOf, readText } from '../line/text-file.ts'
 import { hiddenLine } from '../prompts.ts'
 
-/** Larger files are refused. No backup is this large: its content has at most 512 MiB, and encryption adds little. */
+/** The size limit for a backup file. A backup's content has at most 512 MiB, and encryption adds little, so no real backup reaches it. */
 const MAX_FILE_BYTES = 640 * 1024 * 1024
 
 /** Flags that name the file with the key of a backup. Without these flags, swarmctl asks for the passphrase. */

@@ -1,6 +1,6 @@
-// `swarmctl context` manages the certificates of users. `docker context export` copies an existing context with its key, while
-// `swarmctl context export` makes a new key. So that nobody confuses the two, swarmctl refuses to export under the name of a context that
-// exists on this machine.
+// `swarmctl context` manages the certificates of users. `swarmctl context export` makes a new key, whereas `docker context export` copies
+// an existing context with its key. To keep users from confusing the two commands, swarmctl refuses to export under the name of a context
+// that exists on this machine.
 
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -39,13 +39,13 @@ interface LocalImage {
   readonly RepoDigests?: readonly string[] | null
 }
 
-/** Time limit for the registry's answer. A cluster that needs `image push` often has a firewall that silently drops the request. */
+/** Time limit for the registry's answer, because a cluster that needs `image push` often has a firewall that silently drops the request. */
 const REGISTRY_WAIT_MS = 5_000
 const ADVICE = `${SERVICE.pullPolicy.label}=missing`
 
 /**
- * Explains why services would not run an image that was pushed to the nodes: a registry has a different image with the same tag, or a
- * service is pinned to another digest. Returns one warning for each reason. `name` is an image on the manager's machine.
+ * Returns warnings if services would not run the image `name`, which was pushed from the manager's machine: because a registry has a
+ * different image with the same tag, or because a service is pinned to another digest.
  */
 async function rivalWarnings(context: Context, client: ApiClient, name: string): Promise<readonly string[]> {
   const { Id, RepoTags, RepoDigests } = await client.json<LocalImage>('GET', `/images/${name}/json`)

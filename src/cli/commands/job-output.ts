@@ -33,7 +33,7 @@ export async function printOutput(context: Context, logs: readonly RunLogJson[])
   for (const log of logs) await new TaskOutput(context, log).print(false)
 }
 
-/** Prints what the nodes keep of a run whose tasks are no longer stored. @returns whether there was anything */
+/** Prints the kept logs of a run whose tasks are no longer in the store. @returns whether these logs had any line */
 export async function printKeptOutput(context: Context, jobId: string, iteration: number): Promise<boolean> {
   const query = { stdout: '1', stderr: '1', iteration: String(iteration) }
   const body = await (await context.client()).stream('GET', `/services/${jobId}/logs`, { query })
@@ -87,7 +87,7 @@ async function endOfRun(
     const { Reason: obstacle = '' } = run
     if (obstacle !== '' && obstacle !== told) context.stderr.write(`run ${number} waits: ${obstacle}\n`)
     told = obstacle
-    // A running job has no time limit, but a task that cannot start would make this command wait for ever.
+    // The time limit applies only while a task cannot start, which would make this command wait for ever. A running job may take any time.
     if (noProgress.lastedMs(`${obstacle} ${run.Logs?.length}`, reader.nowMs()) >= NO_PROGRESS_MS && obstacle !== '')
       throw new CliError(`${noProgressText(NO_PROGRESS_MS)}: ${obstacle}\n${goesOn}`)
     return undefined
@@ -110,7 +110,7 @@ class TaskOutput {
     this.#log = log
   }
 
-  /** Begins to follow the log, unless it is followed or was read to its end. */
+  /** Begins to follow the log. Does nothing if the log is already being followed, or has been read to its end. */
   follow(): void {
     this.#reading ??= this.print(true).catch((error: unknown) => {
       const isRefused = error instanceof DaemonError && error.status < 500

@@ -16,7 +16,7 @@ const LINE_CHARACTERS = 500
 const MOST_BYTES = 1024 * 1024
 /** Time limit for reading a log, because the task's node itself may have failed. */
 const TIMEOUT_MS = 5_000
-/** Only a few tasks are shown, because many services often fail for the same cause. */
+/** The most failed tasks that one report shows. A few are enough, because many services often fail for the same cause. */
 const MOST_TASKS = 3
 
 export interface FailedTask {
@@ -26,7 +26,8 @@ export interface FailedTask {
 }
 
 /**
- * Lines about the first few tasks, safe for terminals. Omits logs that the user may not read, or that time out.
+ * Returns the failure cause and the last log lines of the first few tasks, safe to print on a terminal. A log is left out if the user may
+ * not read it, or if reading it times out.
  * @param said the command's other output; a cause that appears in it is not repeated
  */
 export async function lastLines(context: Context, tasks: readonly FailedTask[], said: string): Promise<string[]> {
@@ -75,8 +76,8 @@ async function read(context: Context, id: string): Promise<Found> {
     // The rights are checked first, because a refused request would be recorded in the audit log.
     if (!actions.includes('logs')) return { task, log: '' }
     const masked = actions.includes('deploy') ? '1' : undefined
-    // These lines end up in CI logs, so secrets must be masked. Roles below deployer may not ask for masking, because it would reveal which
-    // words are secrets. So they get no lines from a task that has secrets.
+    // Log lines end up in CI logs, so secrets in them must be masked. Users with a role below deployer may not ask for masking, because it
+    // would reveal which words are secrets. These users therefore get no lines from a task that has secrets.
     if (!masked && task.Spec?.ContainerSpec?.Secrets?.length) return { task, log: '', isWithheld: true }
     const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })
@@ -95,7 +96,7 @@ async function read(context: Context, id: string): Promise<Found> {
   return { task, log: Buffer.concat(chunks).toString().trimEnd() }
 }
 
-/** A daemon without roles lets everybody do everything. */
+/** The actions that the user's role allows. A daemon that has no roles answers 404, and allows both actions that matter here. */
 async function ownActions(client: ApiClient, signal: AbortSignal): Promise<WhoamiJson['Actions']> {
   try {
     return (await client.json<WhoamiJson>('GET', '/swarmd/whoami', { signal })).Actions

@@ -128,7 +128,7 @@ function ipamConfigs(flags: Flags): IpamConfig[] {
   return configs
 }
 
-/** `address` may also be a subnet. In this case only its first address is checked. */
+/** Whether `subnet` contains `address`. If `address` is a subnet too, only the part before its slash is checked. */
 function contains(subnet: string, address: string): boolean {
   const cidr = parseCidr(subnet)
   if (!cidr) throw new CliError(`invalid subnet: invalid CIDR address: ${subnet}`)

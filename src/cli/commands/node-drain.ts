@@ -14,7 +14,7 @@ import { transferText } from './volume/transfers.ts'
 const POLL_MS = 200
 
 /**
- * @param name the node as the user has named it
+ * @param name the node's name or id as the user has typed it, for messages
  * @throws {CliError} with the cause if the drain cannot end
  */
 export async function followDrain(context: Context, nodeId: string, name: string): Promise<void> {

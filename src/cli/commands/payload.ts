@@ -30,8 +30,8 @@ import { refuseFormatAfterPretty, removeAll, warnAboutLabels } from './shared.ts
 export interface PayloadKind {
   readonly kind: 'secret' | 'config'
   /**
-   * The largest content that Swarm accepts. swarmctl reads up to twice as much, so that the daemon refuses a file that
-   * is too large, and the user sees the daemon's error.
+   * The largest content that Swarm accepts. swarmctl reads and sends up to twice as many bytes, so that a file that is too large is refused
+   * by the daemon, with the daemon's error message.
    */
   readonly maxBytes: number
   readonly shape: StructShape

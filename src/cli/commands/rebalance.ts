@@ -107,8 +107,8 @@ function summary({ Moves, Services, AtOnce, Excluded, Begun }: RebalancePlanJson
 }
 
 /**
- * Waits until the rebalancing of each service in `plan` has ended, or until the user presses Ctrl-C. The managers stop one that makes no
- * progress.
+ * Waits until the rebalancing of each service in `plan` has ended, or until the user presses Ctrl-C. The wait needs no time limit, because
+ * the managers stop a rebalancing that makes no progress.
  * @throws {CliError} if a rebalancing was stopped
  */
 async function follow(context: Context, client: ApiClient, plan: RebalancePlanJson): Promise<void> {

@@ -15,7 +15,7 @@ export interface Retirement {
   readonly path: string
   /** the API path that returns the volumes and tasks that still need the node */
   readonly holdsPath: string
-  /** such as `this node` or `node n2` */
+  /** how messages name the node, such as `this node` or `node n2` */
   readonly node: string
 }
 

@@ -20,7 +20,7 @@ import { type FailedTask, lastFailed, lastLines } from './last-lines.ts'
 const MAX_ERROR_WIDTH = 30
 /** Wide enough for "out of memory (limit 512MiB); task: non-zero exit (137)". */
 const MAX_CAUSE_WIDTH = 60
-/** A failure this recent is shown even if the slot runs again, because each task of a crash loop runs for a moment. */
+/** The log of a task that failed within this time is shown even if its slot runs again, because in a crash loop each task runs briefly. */
 const RECENT_MS = 5 * 60_000
 const ID_WIDTH = 12
 
@@ -79,7 +79,7 @@ export async function printTasks(
   if (lines.length > 0) context.stderr.write(`\n${lines.join('\n')}\n`)
 }
 
-/** For each service its last failed task, unless that failure is old and its slot runs again. */
+/** Returns the last failed task of each service. A failure is skipped if it is old and its slot has a running task again. */
 function inTrouble(named: readonly { readonly task: TaskJson; readonly name: string }[], nowMs: number): FailedTask[] {
   const running = new Set(named.filter(({ task }) => task.Status.State === 'running').map(({ name }) => name))
   const current = named.filter(

@@ -17,7 +17,7 @@ import { parseVolumeSpec } from './volume-spec.ts'
 export interface CanonicalOptions {
   /** The base folder for relative paths in this file. */
   readonly directory: string
-  /** The base folder of the first file. If `directory` is the same, the paths of `env_file` stay as written. */
+  /** The base folder of the first Compose file. In files with this same base folder, the paths of `env_file` stay as written. */
   readonly projectDirectory: string
   readonly lookup: Lookup
   readonly warn: (message: string) => void
@@ -112,7 +112,7 @@ function descend(node: Node, shape: Shape | undefined, path: readonly string[], 
 
 const SECTIONS = new Set(['services', 'networks', 'volumes', 'secrets', 'configs'])
 
-/** The depth of `services.*.deploy.labels`. No deeper value has a conversion. */
+/** The number of keys in the longest path of CHANGES, such as `services.*.deploy.labels`. */
 const DEEPEST_CHANGE = 4
 
 function changeAt(path: readonly string[]): Change | undefined {
@@ -219,8 +219,8 @@ export function absolute(directory: string, path: string): string {
 }
 
 /**
- * Converts `build` to the long form. The context path stays as written, because `stack config` prints it. Its base folder is stored in
- * `contextFrom`, which, unlike `from`, survives the merge with a later file that sets only other keys of `build`.
+ * Converts `build` to the long form. The context path stays as written, because `stack config` prints it. Two keys are added: `from` is the
+ * base folder of the last file that has `build`, and `contextFrom` that of the last file that sets the context.
  */
 function build(node: Node, { directory }: CanonicalOptions): Node {
   const map = node.kind === 'map' ? node : mapNode(node.at, { context: textOf(node) })

@@ -42,7 +42,7 @@ export function extraLabels(
   return needed.length === 0 ? labels : { ...labels, [DEPENDS_ON_LABEL]: dependsOnText(dependencies) }
 }
 
-/** Keys of the Compose file by the name of their label, if the two names differ. */
+/** Maps the name of a label to its key in the Compose file, where the two names differ. */
 const KEYS: Readonly<Record<string, string>> = {
   blkio: 'blkio_config',
   'device-requests': 'gpus',
@@ -191,7 +191,7 @@ function deviceRequests(requests: readonly DeviceRequestModel[]): string | undef
 
 // ---- tmpfs ----
 
-/** Whether Swarm's mounts have a field for this tmpfs option. They have `mode`, and `size` in bytes but not as a percentage. */
+/** Whether Swarm's mounts have a field for this tmpfs option. That is so for `mode`, and for a `size` that is not a percentage. */
 const isMountOption = (option: string) => /^(?:size=.*[^%]|mode=[0-7]+)$/.test(option)
 
 function splitTmpfs(text: string): { readonly target: string; readonly options: readonly string[] } {

@@ -43,7 +43,7 @@ export function resources(service: ServiceModel): ResourceRequirements {
 
 type Older = Readonly<Record<string, readonly [key: string, value: string | number | undefined]>>
 
-/** Adds the values of `older` keys to those of deploy.resources. @throws {ComposeError} if both set different values */
+/** Adds the values of older keys, such as `mem_limit`, to those of deploy.resources. @throws {ComposeError} if the two disagree */
 function withOlder(
   service: ServiceModel,
   given: ResourceModel | undefined,

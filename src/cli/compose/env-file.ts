@@ -79,7 +79,7 @@ interface WrittenValue {
   /** The quote character around the value; '' if there is none. */
   readonly quote: string
   readonly text: string
-  /** A quoted value can have several lines. */
+  /** The index of the value's last line. Only a quoted value can span several lines. */
   readonly lastLine: number
 }
 

@@ -14,7 +14,7 @@ export interface LoadOptions {
 
 interface External {
   readonly external: boolean
-  /** The object's name in the cluster. undefined: the name consists of the stack's name and the key. */
+  /** The object's name in the cluster, if the file sets it. Otherwise that name is made of the stack's name and the object's key. */
   readonly name: string | undefined
 }
 

@@ -12,7 +12,7 @@ import { validate } from './validate.ts'
 const ACTIONS = ['sync', 'rebuild', 'restart', 'sync+restart', 'sync+exec'] as const
 export type WatchAction = (typeof ACTIONS)[number]
 
-/** The fields have the same names as in the API's exec request. */
+/** The command of a `sync+exec` rule. The fields have the same names as in the API's exec request. */
 export interface WatchExec {
   readonly Cmd: readonly string[]
   readonly User?: string
@@ -23,7 +23,7 @@ export interface WatchExec {
 
 export interface WatchModel {
   readonly action: WatchAction
-  /** an absolute path */
+  /** the watched path on this machine, made absolute */
   readonly path: string
   /** the path in the container; undefined if the action copies nothing */
   readonly target: string | undefined

@@ -23,7 +23,7 @@ export interface LoadSettings {
   /** The base folder for relative paths, normally the result of `projectDirectory`. */
   readonly directory: string
   readonly environment: Environment
-  /** Files of variables. Empty: `.env` in `directory`, if it exists. `environment` takes precedence over the files. */
+  /** The files of --env-file. If there are none, `.env` in `directory` is read if it exists. `environment` takes precedence over all. */
   readonly envFiles: readonly string[]
   /** Active profiles, in addition to those in COMPOSE_PROFILES. */
   readonly profiles?: readonly string[]
@@ -95,7 +95,7 @@ function service(name: string, { node, keyAt }: Entry, options: LoadOptions): Se
   }
 }
 
-/** The `version` key has no effect. It is kept because `docker stack config` prints it. */
+/** The value of the key `version`. It has no effect, and is only kept because `docker stack config` prints it. */
 function versionOf(root: MapNode): string {
   const version = text(root, 'version') ?? ''
   return version === '' || version === '3' ? DEFAULT_VERSION : version

@@ -152,7 +152,7 @@ export interface UlimitModel {
   readonly hard?: number
 }
 
-/** `image` and `per_replica` are for `pre_start` only. */
+/** One step of `pre_start`, `post_start` or `pre_stop`. Only `pre_start` can have `image` and `per_replica`. */
 export interface HookModel {
   readonly command?: Texts
   readonly image?: string
@@ -168,7 +168,7 @@ export interface ServiceModel {
   readonly annotations?: Dictionary
   readonly blkio_config?: BlkioModel
   readonly build?: BuildModel
-  /** not validated here: see load-watch.ts */
+  /** The section `develop`, unchecked: load-watch.ts validates and reads it. */
   readonly develop?: Node
   readonly cap_add?: Texts
   readonly cap_drop?: Texts
@@ -203,7 +203,7 @@ export interface ServiceModel {
   readonly env_file?: readonly EnvFileModel[]
   readonly expose?: Texts
   readonly external_links?: Texts
-  /** `host:address` */
+  /** Entries for /etc/hosts, each as `host:address`. */
   readonly extra_hosts?: Texts
   readonly gpus?: readonly DeviceRequestModel[]
   readonly group_add?: Texts
@@ -283,7 +283,7 @@ export interface BuildModel {
   readonly secrets?: readonly { readonly source: string; readonly id: string }[]
   readonly shm_size?: string
   readonly ssh?: Dictionary
-  /** As in `nofile=1024:2048`. */
+  /** Each limit is written like `nofile=1024:2048`. */
   readonly ulimits?: Texts
   readonly at: Position
   readonly labels?: Dictionary

@@ -17,7 +17,7 @@ export type MergeTag = 'reset' | 'override'
 export interface ScalarNode {
   readonly kind: 'scalar'
   readonly value: Scalar
-  /** The file has a float. This distinguishes 1.0 from 1. */
+  /** Whether the file writes the number as a float, which distinguishes 1.0 from 1. */
   readonly isFloat?: boolean
   readonly at: Position
   readonly tag?: MergeTag

@@ -117,7 +117,7 @@ class TreeBuilder {
   readonly warnings: string[] = []
   readonly #file: string
   readonly #maxNodes: number
-  /** 'open': the value is not complete yet, so an alias to it would contain itself. */
+  /** The value of each anchor, by name. It is 'open' while the value is being built; an alias to it would then contain itself. */
   readonly #anchors = new Map<string, Anchored | 'open'>()
   #count = 0
   #deepest = 0

@@ -23,7 +23,7 @@ export interface ComposeFile {
   /** The name that messages show. */
   readonly name: string
   readonly text: string
-  /** The path; undefined for standard input. */
+  /** The file's path; undefined for standard input. */
   readonly path?: string
 }
 
@@ -214,7 +214,7 @@ interface Source {
   readonly earlier: MapNode | undefined
 }
 
-/** A service with `extends`. A chain of such services must not end in a circle. */
+/** One service in a chain of `extends`. The chain is recorded to detect cycles. */
 interface Link {
   readonly id: string
   readonly name: string

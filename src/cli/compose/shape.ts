@@ -25,12 +25,12 @@ export interface ListShape {
 export interface MapShape {
   readonly kind: 'map'
   readonly keys: Readonly<Record<string, Row>>
-  /** Unknown keys are allowed. */
+  /** Whether unknown keys are allowed. */
   readonly isOpen: boolean
-  /** x-… keys are allowed. */
+  /** Whether x-… keys are allowed. */
   readonly hasExtensions: boolean
   readonly required: readonly string[]
-  /** The value may be missing, as in `web:`. */
+  /** Whether the mapping may be left empty (null), as in `web:`. */
   readonly isNullable: boolean
 }
 

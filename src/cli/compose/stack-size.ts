@@ -7,7 +7,7 @@ import { located } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
 import type { Node } from './node.ts'
 
-/** Each method throws a ValueError that names the limit, unless it says otherwise. */
+/** The totals of one stack. When a limit is exceeded, the methods throw a ValueError that names it; `addTree` throws a ComposeError. */
 export class StackSize {
   #values = 0
   #textBytes = 0

@@ -29,7 +29,7 @@ export interface Address {
   readonly host: string
   /** The other managers of a context, which are tried after `host`. */
   readonly others?: readonly string[]
-  /** undefined: no TLS. */
+  /** The TLS settings; undefined for a connection without TLS. */
   readonly tls: TlsFiles | undefined
   readonly contextName: string
 }

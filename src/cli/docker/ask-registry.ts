@@ -38,7 +38,7 @@ const MANIFESTS = [
 const TRUST_FILES = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/cert.pem']
 
 /**
- * This machine's network and certificates.
+ * The settings for reaching a registry from this machine: the user's login, and the machine's certificates.
  * @param registryAuth an X-Registry-Auth header, or ''
  */
 export function localAccess(
@@ -81,7 +81,7 @@ async function platformsOf(
 ): Promise<readonly ImagePlatform[]> {
   if (schemaVersion !== 2) throw new CliError("the registry's answer is not a manifest of version 2")
   if (Array.isArray(manifests)) return manifests.map((each) => platformOf(fieldsOf(each).platform))
-  // Like an engine, reports no platform for a single OCI manifest. Otherwise the spec would depend on which user deploys.
+  // An engine reports no platform for a single OCI manifest. swarmctl does the same, so that a spec does not depend on which of them asks.
   if (mediaType !== DOCKER_MANIFEST) return []
   const { digest } = fieldsOf(config)
   if (typeof digest !== 'string' || !/^\w+:\w+$/.test(digest)) throw new CliError('the manifest names no configuration')

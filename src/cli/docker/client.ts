@@ -67,8 +67,8 @@ export class ApiClient {
     if (this.#as !== undefined) await this.#greet()
     if (this.#forced) return this.#forced
     const offered = (await this.#greet())['api-version']
-    // a daemon without this header is older than API 1.24, and answers API_VERSION with an error that explains the
-    // problem
+    // A daemon without this header is older than API 1.24. It is sent API_VERSION anyway, and answers with an error that explains the
+    // problem.
     return typeof offered === 'string' && compareVersions(offered, API_VERSION) < 0 ? offered : API_VERSION
   }
 
@@ -202,16 +202,16 @@ export async function orUndefined<T>(answer: Promise<T>): Promise<T | undefined>
 }
 
 /**
- * Docker's API has no codes for errors, so only the text tells an unknown route from a missing object. Whether the daemon or its leader is
- * too old for the request, or is a Docker Engine.
+ * Whether the daemon or its leader is too old for the request, or is a Docker Engine. The error's text is tested, because Docker's API has
+ * no error codes that tell an unknown route from a missing object.
  */
 export function isUnknownRoute(error: unknown): boolean {
   return error instanceof DaemonError && error.message.endsWith('page not found')
 }
 
 /**
- * Like `isUnknownRoute`, for a request that every role may send. There, "may not administer" also means an unknown route, because a daemon
- * refuses unknown requests of non-admins with this text.
+ * Like `isUnknownRoute`, for a request that every role may send. The refusal "may not administer" then also means an unknown route, because
+ * a daemon gives this answer to non-admins for every request that it does not know.
  */
 export function isUnknownOpenRoute(error: unknown): boolean {
   return isUnknownRoute(error) || (error instanceof DaemonError && error.message.includes('may not administer'))
@@ -236,10 +236,7 @@ export const isDockerEngine = (server: string): boolean => server.startsWith('Do
 const engineSwarmNote = (host: string): string =>
   `Note: ${host} is a Docker Engine. This command changes the engine's own Swarm, not the cluster of swarmd.`
 
-/**
- * Finds out whether the user has a restricted role, so that messages do not advise something that the role forbids. The user's role;
- * undefined for an admin, and for a daemon that has no roles.
- */
+/** The user's role; undefined for an admin, and for a daemon that has no roles. Messages use it to avoid advice that the role forbids. */
 export async function restrictedRole(client: ApiClient): Promise<string | undefined> {
   const who = await client.json<WhoamiJson>('GET', '/swarmd/whoami').catch(ignoreDaemonError)
   return who?.Role === 'admin' ? undefined : who?.Role

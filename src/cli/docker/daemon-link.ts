@@ -57,7 +57,7 @@ export class DaemonLink {
     })
   }
 
-  /** A local socket does not need dial.ts, which loads the modules for TLS and child processes. */
+  /** Returns the request options that select the daemon. For a local socket, dial.ts is not loaded, nor its modules for TLS and ssh. */
   async #newTarget(): Promise<RequestTarget> {
     if (!this.#isTls && this.host.startsWith('unix://'))
       return { socketPath: this.host.slice('unix://'.length), servername: '' }
@@ -187,8 +187,8 @@ const SILENT_TICKS = 6
 const SILENCE_MS: number = TICK_MS * SILENT_TICKS
 
 /**
- * Ends the requests to a daemon that is frozen, or behind a dead link: it neither answers nor closes its connections. A request may be slow
- * for a good reason, so it is ended only if the daemon also fails to answer a ping.
+ * Ends the requests to a daemon that is frozen or behind a dead link, and so neither answers nor closes its connections. A request may be
+ * slow for a good reason, so it is ended only if the daemon also fails to answer pings.
  */
 class LivenessProbe {
   readonly #clock: Clock
@@ -204,7 +204,7 @@ class LivenessProbe {
     this.#ping = ping
   }
 
-  /** Once true, it stays true, so that a command with many requests waits only once. */
+  /** Whether the daemon counts as frozen. This stays true, so that a command with many requests waits for the daemon only once. */
   get hasStopped(): boolean {
     return this.#silentTicks >= SILENT_TICKS
   }

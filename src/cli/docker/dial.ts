@@ -19,7 +19,7 @@ import { parseSshUrl, sshArguments } from './ssh-url.ts'
  */
 const MAX_SSH_CONNECTIONS = 4
 
-/** Either side can finish sending and still receive. */
+/** Socket options that let either side finish sending and still receive. */
 const HALF_OPEN = { allowHalfOpen: true }
 
 function isSsh(address: Address): boolean {
@@ -57,7 +57,7 @@ async function dialOne(address: Address, signal?: AbortSignal): Promise<Duplex> 
 /** The options of an HTTP request that select the daemon. */
 export type RequestTarget = Pick<RequestOptions, 'agent' | 'host' | 'port' | 'protocol' | 'servername' | 'socketPath'>
 
-/** For a daemon that is reached over TCP or ssh. */
+/** The request options for a daemon that is reached over TCP or ssh. */
 export function requestTarget(address: Address): RequestTarget {
   if (address.tls) {
     const agent = new TlsAgent({ keepAlive: true, ...tlsOptions(address.tls) })

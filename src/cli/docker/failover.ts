@@ -23,7 +23,7 @@ export class Failover {
   readonly #clock: Clock
   #chosen: Promise<DaemonLink> | undefined
 
-  /** @param waitClock times the pauses between attempts. Its timers must keep the process alive, because nothing else may do so then. */
+  /** @param waitClock times the pauses between attempts. Its timers must keep the process alive, because there may be no open connection. */
   constructor(address: Address, clock: Clock, waitClock: Clock) {
     this.#links = [address.host, ...(address.others ?? [])].map((host) => new DaemonLink({ ...address, host }, clock))
     this.#clock = waitClock

@@ -8,7 +8,7 @@ import { ConnectionError, SilenceError } from './connection-error.ts'
 const TIMEOUT_MS = 15_000
 /** A read that takes longer than this counts as a stall of the daemon. */
 const SLOW_READ_MS = 5_000
-/** Statuses that a retry does not fix: Not Implemented, and Insufficient Storage. */
+/** The server errors that a retry does not fix: 501 Not Implemented, and 507 Insufficient Storage. */
 const LASTING: ReadonlySet<number> = new Set([501, 507])
 
 /**

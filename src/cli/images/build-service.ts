@@ -21,7 +21,7 @@ export interface BuildSite {
   readonly client: ApiClient
   readonly stack: string
   readonly builder: Builder
-  /** the default for a service that names no platform */
+  /** the platform to build for if a service names none */
   readonly platform: string
   /** shows the builder's output only if it fails, and no progress */
   readonly isQuiet: boolean
@@ -30,7 +30,7 @@ export interface BuildSite {
 export interface BuiltService {
   readonly service: string
   readonly image: string
-  /** one for each platform */
+  /** one built image for each platform */
   readonly variants: readonly BuiltVariant[]
 }
 
@@ -57,7 +57,8 @@ export async function openBuildSite(
       )
     })
   const builder = await findBuilder(context.environment, async () => (await restrictedRole(client)) === undefined)
-  // The builder's own platform is preferred if the cluster has it. Any other needs emulation, which is slow and which many builders lack.
+  // The builder's own platform is preferred if the cluster has it. Other platforms need emulation, which is slow and which many builders
+  // lack.
   const platform = Platforms.includes(builder.platform) ? builder.platform : (Platforms[0] ?? builder.platform)
   return { context, client, stack, builder, platform, isQuiet }
 }

@@ -28,7 +28,11 @@ import { CliError } from '../line/cli-error.ts'
 import { type BuildSite, type BuiltService, type BuiltVariant, imagesPath } from './build-service.ts'
 import { mustDocker } from './builder.ts'
 
-/** A failed push to a node causes only a warning, because the node asks for the image when it gets a task. @throws {CliError} */
+/**
+ * Uploads an image to the manager, and has it pushed to the nodes. A failed push to a node causes only a warning, because the node asks for
+ * the image when it gets a task.
+ * @throws {CliError}
+ */
 export async function sendImage(site: BuildSite, { service, image, variants }: BuiltService): Promise<void> {
   const { context, client, stack, isQuiet } = site
   const say = (line: PushLine): void => {
@@ -72,7 +76,8 @@ async function upload(
       }
       say({ Node: 'manager', State: 'loaded', Layers: layers.length - common, Total: layers.length, Bytes })
     }
-    // containerd's store may have a layer only in another compression, and no request shows that before the load.
+    // The image is sent again with all layers if the manager cannot use the layers that it has. containerd's store may hold a layer only in
+    // another compression, and that shows only when the image is loaded.
     await send(Common).catch((error: unknown) => {
       if (Common > 0 && error instanceof DaemonError && error.status === LAYERS_MISSING_STATUS) return send(0)
       throw error

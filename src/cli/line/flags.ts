@@ -23,7 +23,7 @@ export interface FlagType {
 
 export interface Flag {
   readonly name: string
-  /** One letter. */
+  /** The flag's short form, which is one letter. */
   readonly short?: string
   readonly type: FlagType
   readonly help: string

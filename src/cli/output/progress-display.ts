@@ -86,5 +86,5 @@ function fitting(id: string, what: string, columns: number): string {
   return ellipsis(`${ellipsis(id, Math.floor(columns / 2))}: ${what}`, columns)
 }
 
-/** Some terminals report the width 0. */
+/** The terminal's width. Some terminals report 0, and get the default. */
 const columnsOf = ({ columns }: ProgressOutput): number => columns || DEFAULT_COLUMNS

@@ -55,7 +55,7 @@ function measure(
 // Wide and full-width characters of East Asia (UAX #11). Terminals draw them two cells wide.
 const WIDE =
   /[\u1100-\u115f\u2e80-\u303e\u3041-\u33ff\u3400-\u4dbf\u4e00-\u9fff\ua000-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe10-\ufe19\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{1f300}-\u{1f64f}\u{1f900}-\u{1f9ff}\u{20000}-\u{3fffd}]/u
-/** Characters below this one skip WIDE, because compiling that expression takes longer than aligning a short table. */
+/** Characters below this one are not tested against WIDE, because compiling that expression takes longer than aligning a short table. */
 const FIRST_WIDE = '\u1100'
 
 export function displayWidth(text: string): number {

@@ -42,8 +42,8 @@ export class PageServer {
   readonly #options: PageServerOptions
   readonly #token: string
   /**
-   * A secret path that leads to the page once. The redirect file of `openBrowser` needs it, because that file has another origin than the
-   * page.
+   * A one-time secret path that redirects to the page. The file that `openBrowser` opens links to this path, because the page's own address
+   * refuses requests from another origin, such as that file.
    */
   #ticket: string | undefined
   readonly #http = createServer((request, response) => void this.#answer(request, response))

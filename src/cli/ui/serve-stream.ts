@@ -34,7 +34,7 @@ export async function serveStream(opened: WebSocket, sources: StreamSources): Pr
   }
 }
 
-/** A daemon's error message is shown unchanged. */
+/** The text that the page shows for an error. A daemon's error message only loses its prefix. */
 export function problemText(error: unknown): string {
   const code = errorCode(error instanceof ConnectionError ? error.cause : error)
   if (code === 'ECONNRESET' || code === 'EPIPE')

@@ -10,7 +10,10 @@ import { type PageSocket, parseSize } from './page-socket.ts'
 
 type TerminalRequest = Extract<PageRequest, { readonly kind: 'terminal' }>
 
-/** An engine leaves a shell running when its connection closes. So the shell first prints its process id, to be sent SIGHUP later. */
+/**
+ * The script that starts the shell. It first prints its process id, so that the shell can be sent SIGHUP later: an engine leaves a shell
+ * running when its connection closes.
+ */
 const SHELL = 'echo $$; command -v bash >/dev/null && exec bash; exec sh'
 const MAX_GREETING_BYTES = 4_096
 const HANG_UP_MS = 5_000
@@ -74,7 +77,7 @@ async function createExec(
   return `/exec/${Id}`
 }
 
-/** If the shell cannot start, the engine sends its error in place of the process id. */
+/** Reads the shell's first line, which is its process id. If the shell cannot start, the engine sends an error text instead. */
 async function greeting(output: AsyncIterator<Buffer>): Promise<{ readonly pid: string; readonly rest: Buffer }> {
   let start = Buffer.alloc(0)
   while (!start.includes('\n') && start.length < MAX_GREETING_BYTES) {

@@ -14,7 +14,7 @@ import type { PlainAction } from './action-texts.ts'
 
 export interface Preview {
   readonly changes?: ComponentChildren
-  /** `changes` is not up to date yet */
+  /** true while `changes` is being fetched, and so is not up to date yet */
   readonly isReading?: boolean
   /** why the action cannot be done now */
   readonly obstacle?: string | undefined

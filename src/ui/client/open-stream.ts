@@ -10,9 +10,9 @@ import {
 import { ENDED } from './use-json.ts'
 
 export interface Stream {
-  /** Never rejects. It resolves as soon as the signal aborts. */
+  /** Resolves when the stream has ended, or as soon as the signal aborts. It never rejects. */
   readonly ended: Promise<StreamEnd>
-  /** for a terminal; does nothing while the stream is not open */
+  /** sends input or a new size to a terminal; does nothing while the stream is not open */
   send(message: Uint8Array<ArrayBuffer> | TerminalSize): void
 }
 

@@ -5,7 +5,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import { clock } from './clock.ts'
 
-/** After an error, `value` is the last one that was read. */
+/** The result of a repeated request. After an error, `value` is the last answer that was read. */
 export interface Loaded<T> {
   readonly value?: T | undefined
   readonly error?: string | undefined

@@ -4,7 +4,7 @@ import type { RunJson } from '../../api/cron/json.ts'
 import type { OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 
-/** `busy`: a change is in progress, and will end by itself. */
+/** The colour of a state. `busy` means that a change is in progress, and will end by itself. */
 export type Tone = 'good' | 'busy' | 'warning' | 'critical' | 'idle'
 
 export interface Condition {

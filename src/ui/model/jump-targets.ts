@@ -9,7 +9,7 @@ export interface JumpTarget {
 
 const TARGETS_MAX = 12
 
-/** Short names come first, because the user can still find the long ones by typing more. */
+/** The matching stacks and services. Short names come first, because the user can still find the long ones by typing more. */
 export function jumpTargets(snapshot: Snapshot, typed: string): readonly JumpTarget[] {
   const words = typed.toLowerCase().split(/\s+/)
   const targets: readonly JumpTarget[] = [

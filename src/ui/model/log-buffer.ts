@@ -13,7 +13,7 @@ interface Mark {
 
 /** A new stream starts up to this much earlier, because nodes' lines may arrive out of order, and their clocks may differ. */
 const OVERLAP_MS = 10_000
-/** The share of its limit to which a full buffer is cut. A tenth is dropped at once, because each drop shifts all other lines. */
+/** A full buffer is cut to this share of its limit. Many lines are dropped at once, because each drop shifts all other lines. */
 const KEPT_SHARE = 0.9
 
 export class LogBuffer {
@@ -25,7 +25,7 @@ export class LogBuffer {
   #characters = 0
   #dropped = 0
 
-  /** the array is modified in place */
+  /** The buffered lines. Later additions change this same array. */
   get lines(): readonly LogLine[] {
     return this.#lines
   }

@@ -36,7 +36,7 @@ export class LogReader {
   #headerBytes = 0
   #lineBytes = 0
 
-  /** Chunks may begin and end anywhere. */
+  /** Returns the lines that this chunk completes. A chunk may begin and end in the middle of a line. */
   push(chunk: Uint8Array): readonly LogLine[] {
     const lines: LogLine[] = []
     for (let at = 0; at < chunk.length; ) {

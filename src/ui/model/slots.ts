@@ -11,7 +11,7 @@ import type { Snapshot } from './snapshot.ts'
 export interface Slot {
   /** the slot's number; for a global service, the node's name */
   readonly name: string
-  /** the newest first */
+  /** the slot's tasks, the newest first */
   readonly tasks: readonly TaskJson[]
 }
 
@@ -62,7 +62,7 @@ export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Snapshot
   return { word: Status.State === 'complete' ? 'complete' : 'stopped', tone: 'idle' }
 }
 
-/** Leaves out the slots that the update does not touch. */
+/** One step for each slot that the update changes, with the slot's old and new task. */
 export function updateSteps(slots: readonly Slot[], update: UpdateStatus, snapshot: Snapshot): readonly UpdateStep[] {
   const startMs = parseTime(update.StartedAt ?? '')
   const isOver = update.State === 'completed' || update.State === 'rollback_completed'

@@ -10,14 +10,14 @@ export interface Box {
   readonly kind: 'route' | 'port' | 'service' | 'network' | 'volume'
   readonly name: string
   readonly column: 0 | 1 | 2
-  /** counted from 0; may be fractional, if that makes the edges shorter */
+  /** the box's vertical position, counted from 0; may be fractional, if that makes the edges shorter */
   readonly row: number
 }
 
 export interface StackGraph {
   readonly rows: number
   readonly boxes: readonly Box[]
-  /** from the left box to the right one */
+  /** the pairs of connected boxes, each with its left box first */
   readonly edges: readonly (readonly [Box, Box])[]
 }
 

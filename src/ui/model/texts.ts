@@ -16,7 +16,7 @@ export function bytesText(bytes: number): string {
   return `${Number(size.toFixed(size < 10 && power > 0 ? 1 : 0))} ${UNITS[power]}`
 }
 
-/** As in `docker stats`, 100 % is one core. */
+/** CPU usage as a percentage. As in `docker stats`, 100 % is one core. */
 export function coresText(cores: number): string {
   return `${Number((cores * 100).toFixed(cores < 0.1 ? 1 : 0))} %`
 }
@@ -31,7 +31,7 @@ export function sentenceText(message: string): string {
   return message.replace(/^(?!swarm)./, (first) => first.toUpperCase()).replace(/(?<![.!?])$/, '.')
 }
 
-/** The value of a spec's field. */
+/** Formats the value of the spec's field at `path`. */
 export function fieldText(path: string, value: unknown): string {
   if (typeof value === 'number' && DURATION_PATH.test(path)) return formatDuration(value)
   return typeof value === 'string' && value !== '' ? value : JSON.stringify(value)

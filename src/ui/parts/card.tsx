@@ -5,9 +5,9 @@ import { useId } from 'preact/hooks'
 
 interface CardProps {
   readonly title: string
-  /** shown at the end of the title's line */
+  /** controls that are shown at the end of the title's line */
   readonly tools?: ComponentChildren
-  /** without a frame, for content that has frames of its own */
+  /** draws the card without a frame, for content that has frames of its own */
   readonly isBare?: boolean
   readonly children: ComponentChildren
 }

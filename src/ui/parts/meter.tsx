@@ -4,7 +4,7 @@ import type { VNode } from 'preact'
 
 interface MeterProps {
   readonly used: number
-  /** 0: no limit, and no bar */
+  /** the limit of the amount; with 0 there is no limit, and no bar is drawn */
   readonly limit: number
   readonly text: (amount: number) => string
 }

@@ -16,7 +16,7 @@ import { Table, useShowMore } from './table.tsx'
 
 interface ServiceTableProps {
   readonly services: readonly OverviewService[]
-  /** set if all the services are of this stack */
+  /** the stack's name; set only if all listed services belong to that one stack */
   readonly stack?: string
 }
 

@@ -65,7 +65,7 @@ function Change({ record, name }: { readonly record: AuditLine; readonly name: s
   )
 }
 
-/** The newest records first. */
+/** The audit records of an object, the newest first. */
 function useAudit(object: string): Loaded<readonly AuditLine[]> {
   const [loaded, setLoaded] = useState<Loaded<readonly AuditLine[]>>({})
   useEffect(() => {

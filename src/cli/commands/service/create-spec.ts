@@ -249,7 +249,7 @@ function serviceMode(flags: Flags): ServiceMode {
   throw new CliError(`Unknown mode: ${mode}, only replicated and global supported`)
 }
 
-/** Applies the flags to the update or rollback policy. undefined: there is no policy, and no flag sets one. */
+/** Applies the flags to the update or rollback policy. Returns undefined if the service has no such policy and no flag sets one. */
 export function changedUpdateConfig(
   current: UpdateConfig | undefined,
   flags: Flags,
@@ -271,7 +271,7 @@ export function changedUpdateConfig(
   }
 }
 
-/** Applies the flags to the restart policy. undefined: there is no policy, and no flag sets one. */
+/** Applies the flags to the restart policy. Returns undefined if the service has no such policy and no flag sets one. */
 export function changedRestartPolicy(current: RestartPolicy | undefined, flags: Flags): RestartPolicy | undefined {
   if (!flags.changed('restart-delay', 'restart-max-attempts', 'restart-window', 'restart-condition')) return current
   return {

@@ -26,7 +26,10 @@ export interface ImageOptions {
   readonly registryAuth: string
   /** The service's current spec. If the look-up fails, the digest in this spec is kept. */
   readonly deployed?: ServiceSpec | undefined
-  /** Shared by the look-ups of one command, so that it waits only once for a registry that does not answer. */
+  /**
+   * The registries that have not answered in time. All look-ups of one command share this set, so that the command waits only once for
+   * each.
+   */
   readonly silentRegistries?: Set<string>
 }
 
@@ -35,8 +38,8 @@ type Lookup =
   | { readonly kind: 'failed'; readonly cause: string; readonly explanation: string }
 
 /**
- * Adds the default tag, the digest and the image's platforms to the spec. If the look-up fails, the result has a warning
- * and the deployed digest, or else the bare tag, because the nodes may have the image or reach the registry themselves.
+ * Adds the default tag, the digest and the image's platforms to the spec. A failed look-up is only a warning, because the nodes may have
+ * the image or reach the registry themselves. The spec then keeps the digest that the service already has, or else only the tag.
  */
 export async function resolveImage(
   context: Context,
@@ -55,9 +58,9 @@ export async function resolveImage(
       ...(platforms.length > 0 ? { Placement: { ...spec.TaskTemplate?.Placement, Platforms: platforms } } : {}),
     },
   })
-  // With any pull policy but `always`, a node may use its local image, which can differ from the registry's image. So
-  // the image is not pinned to the registry's digest.
-  // A built image is in no registry, and its name already pins it.
+  // The image is pinned to the registry's digest only with the pull policy `always`, because with other policies a node may use a
+  // different, local image. An image from `--build` is not looked up either: it is in no registry, and its name already identifies its
+  // content.
   if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image))
     return { spec: withImage(image), warning: undefined }
   const kept = withDeployedDigest(withImage(image), options.deployed)
@@ -103,8 +106,8 @@ async function lookUp(
     return { kind: 'found', distribution }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    // A deployer may not use the engine, so swarmctl asks the registry itself. The status 403 alone does not show this case, because an
-    // engine also answers 403 if the registry denies access. Roles below deployer cannot change images.
+    // A user with the role deployer may not send requests to the engine, so swarmctl asks the registry itself. The role is checked as well
+    // as the status, because an engine also answers 403 if the registry denies access. Lower roles cannot change images at all.
     if (error instanceof DaemonError && error.status === 403 && (await restrictedRole(client)) === 'deployer')
       return await lookUpHere(context, image, registryAuth)
     // The cause is shown only if the user has a registry login. Without one, the image may exist only on the nodes, and Docker's warning is

@@ -18,14 +18,14 @@ import { PROGRAM } from '../../line/program.ts'
 import { frames, STDERR } from '../../output/frames.ts'
 
 /**
- * Where to request the logs. `paths` are API paths, tried in order. There are two if the store does not know the name that the user gave,
- * so that it may mean a removed service or a removed task.
+ * Where to request the logs. `paths` are API paths, tried in order. If the store does not know the name that the user gave, there may be
+ * two paths: one for a removed service, and one for a removed task.
  */
 interface Target {
   readonly paths: readonly string[]
   readonly tty: boolean
   readonly width: number
-  /** the message if no node has such logs */
+  /** the error message for the case that no node has kept logs under this name; set only if the store does not know the name */
   readonly unknown?: string
 }
 
@@ -179,7 +179,7 @@ interface LineSource {
   readonly node: string
   readonly service: string
   readonly task: string
-  /** the name of a task that is no longer in the store */
+  /** the service's name as the kept log records it; set only for a task that is no longer in the store */
   readonly keptName: string | undefined
   readonly keptSlot: string | undefined
 }

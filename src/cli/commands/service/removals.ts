@@ -44,7 +44,7 @@ export class Removals {
     return items.filter((item) => !gone.has(item))
   }
 
-  /** One warning for each value that matched nothing. These are not errors, because scripts remove objects that may already be gone. */
+  /** Returns one warning for each value that matched nothing. Such a value is no error, because scripts remove objects that may be gone. */
   warnings(): readonly string[] {
     return this.#unmatched.map(({ flag, value, present }) => {
       const has = present.length > 0 ? someOf(present, MOST_LISTED) : 'none'

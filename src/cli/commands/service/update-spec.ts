@@ -225,7 +225,7 @@ function sysctls(current: ContainerSpec, flags: Flags, removals: Removals): Pick
   return { Sysctls: { ...Object.fromEntries(left), ...keyValues(flags.list('sysctl-add')) } }
 }
 
-/** Changed variables keep their position, and new ones come last. */
+/** Applies --env-add. A changed variable keeps its position in the list, and new variables come last. */
 function updatedEnvironment(kept: readonly string[], flags: Flags): readonly string[] {
   const key = (variable: string) => cut(variable, '=').before
   if (!flags.changed('env-add')) return kept
@@ -455,7 +455,7 @@ function credentials(
   return { Privileges: { ...current.Privileges, ...(spec ? { CredentialSpec: spec } : {}) } }
 }
 
-/** Messages never show the value, which may be a password. */
+/** The name in "NAME=VALUE". Messages show only this name, because the value may be a password. */
 function variableName(variable: string): string {
   return variable.split('=', 1)[0] ?? ''
 }

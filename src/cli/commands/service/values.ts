@@ -183,8 +183,8 @@ export function parseWords(text: string): string[] {
 }
 
 /**
- * An empty text disables the image's entrypoint, as in `docker run --entrypoint ''`. The engine expects a list with one
- * empty word for this.
+ * Splits the value of --entrypoint into words. An empty value disables the image's entrypoint, as in `docker run --entrypoint ''`; the
+ * engine expects a list with one empty word for that.
  */
 export function entrypointWords(text: string): string[] {
   const words = parseWords(text)

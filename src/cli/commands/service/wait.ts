@@ -13,7 +13,10 @@ import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../last-lines.ts'
 
 const POLL_MS = 200
-/** Only this many characters of a reason are compared, because a task's progress line may show the same reason truncated. */
+/**
+ * To find out whether a task's progress line already shows why the service waits, only this many characters of the reason are compared,
+ * because the line may show the reason truncated.
+ */
 const REPEATED_LENGTH = 16
 
 export interface WaitOptions extends WatchOptions {
@@ -22,8 +25,8 @@ export interface WaitOptions extends WatchOptions {
 
 /**
  * Returns when the service has converged or the user presses Ctrl-C.
- * @throws {CliError} if the update or rollback is paused, if tasks fail again and again, if no node fits, or if the
- * managers have rolled back the update. docker exits with 0 after such a rollback, so that scripts miss the failure.
+ * @throws {CliError} if the update or rollback is paused, if tasks fail again and again, if no node fits, or if the managers have rolled
+ * back the update. (docker exits with 0 after such a rollback, which hides the failure from scripts.)
  */
 export async function waitForService(context: Context, serviceId: string, options: WaitOptions): Promise<void> {
   const display = options.quiet ? undefined : new ProgressDisplay(context.stdout)
@@ -91,7 +94,7 @@ export async function waitForService(context: Context, serviceId: string, option
   }
 }
 
-/** The tasks of earlier specs. They are read only once, because only their failures matter. */
+/** The service's tasks that have an earlier spec. The caller reads them only once, because it needs only their failures. */
 async function otherTasks(
   client: ApiClient,
   { ID }: ServiceJson,

@@ -23,7 +23,7 @@ export async function modelToDeploy(flags: Flags, stack: string, files: ComposeM
   return flags.on('build') ? (await building()).modelForBuilds(stack, files) : files
 }
 
-/** Without --build, the services are returned unchanged. */
+/** Builds the images of the services that have `build`. Without --build, the services are returned unchanged. */
 export async function buildImages(
   context: Context,
   client: ApiClient,

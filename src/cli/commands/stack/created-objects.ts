@@ -1,4 +1,5 @@
-// Creates the networks, secrets and configs of a plan with Docker's texts, and removes them again if the deployment is refused.
+// Creates the networks, secrets and configs of a plan, printing the same messages as Docker. Removes these objects again if the deployment
+// is refused.
 
 import type { SecretSpec } from '../../../api/spec.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
@@ -44,8 +45,8 @@ export class CreatedObjects {
   }
 
   /**
-   * Removes the objects, newest first. Those that a service uses stay.
-   * @param whyKept gives the reason to keep an object, or undefined
+   * Removes the created objects, newest first. An object stays if a service uses it.
+   * @param whyKept returns the reason to keep an object, or undefined to remove it
    */
   async remove(whyKept: (object: Removal) => string | undefined): Promise<void> {
     for (const object of this.#objects.toReversed()) {
@@ -98,7 +99,7 @@ export class CreatedObjects {
   }
 }
 
-/** Prints Docker's line for a network, secret or config that is created, and warns of a network that stays as it is. */
+/** Prints Docker's line for a network, secret or config that is created. Warns if an existing network differs from the Compose file. */
 export function announceObject(
   { stdout, stderr }: Context,
   { Kind, Name, Action, From, Changes }: PlannedAction,

@@ -158,7 +158,7 @@ async function asPlanned(
   return { stack, desired: { ...kept.desired, secrets }, plan, warnings: new Map(), sendImages }
 }
 
-/** A flag overrides the setting of the files, also as `--flag=false`. */
+/** The value of the flag `name` if the user gave it, even as `--flag=false`; otherwise the setting from the Compose files. */
 function switchOr(flags: Flags, name: string, setting: boolean | undefined): boolean {
   return flags.changed(name) ? flags.on(name) : setting === true
 }

@@ -38,7 +38,10 @@ export interface DesiredStack {
 export interface Selection {
   /** Deploys just these services and the objects that they need. Empty: all services. */
   readonly only: readonly string[]
-  /** The full names of the stack's existing services. The selected services keep their dependencies on these. */
+  /**
+   * The full names of the stack's existing services. A selected service keeps its `depends_on` on such a service, even if that is not
+   * selected.
+   */
   readonly existing?: ReadonlySet<string>
   readonly prune: boolean
   readonly keepsScale?: boolean

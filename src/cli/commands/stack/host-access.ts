@@ -15,7 +15,7 @@ const ADVICE = `to allow it to all who may create services: ${PROGRAM} swarm upd
 
 export interface AllowedServices {
   readonly services: readonly WantedService[]
-  /** Names the removed settings and tells how to allow them. undefined: nothing was removed. */
+  /** A warning that names the removed settings and tells how to allow them; undefined if nothing was removed. */
   readonly warning: string | undefined
 }
 
@@ -37,9 +37,9 @@ export function withoutHostAccess(services: readonly WantedService[], cluster: S
 }
 
 /**
- * Call this if the cluster does not allow settings that give containers access to their node.
+ * Refuses a deployment that would take host access away from a running service. Call it if the cluster does not allow host access.
  * @throws {CliError} if a service already runs with such a setting and the Compose files still have it, because the deployment would
- *   replace the service's tasks by tasks without the setting
+ * replace the service's tasks by tasks without the setting
  */
 export function refuseLostAccess(wanted: readonly WantedService[], current: readonly ServiceJson[]): void {
   const held = new Map(current.map(({ Spec }) => [Spec.Name, withoutAccessLabels(Spec.Labels ?? {}).names]))

@@ -23,8 +23,8 @@ export async function makePlan(client: ApiClient, stack: string, wanted: WantedS
 }
 
 /**
- * Warns about services that keep another image than the Compose files name. As in Docker, a service keeps its current image, even one set
- * by hand, as long as the files name the same image as in the last deployment.
+ * Warns about services that keep an image other than the one in the Compose files. This happens, as in Docker, if the image was changed by
+ * hand, and the files still name the same image as in the last deployment.
  */
 function otherImages({ Actions }: StackPlan, { Services }: WantedStack): readonly string[] {
   const named = new Map(Services.map(({ Spec }) => [Spec.Name, Spec.TaskTemplate?.ContainerSpec?.Image ?? '']))

@@ -14,7 +14,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { decodeText } from '../../line/text-file.ts'
 import { type DesiredStack, type DigestedSecret, digested } from './desired-stack.ts'
 
-/** Files of format 1 contained the contents of secrets, and are refused. */
+/** The format version of plan files. Files of format 1 contained the contents of secrets, and are refused. */
 const FORMAT = 2
 
 export interface KeptPlan {
@@ -57,7 +57,7 @@ function hasLists({ networks, secrets, configs, services }: KeptPlan['desired'],
 
 /**
  * Adds the contents of the secrets that the plan creates or changes.
- * @param given reads the secrets from the Compose files. undefined: the user gave no files.
+ * @param given reads the secrets from the Compose files; undefined if the user named no files
  * @throws {CliError} if a needed secret is missing or has changed since the plan was made
  */
 export async function withContents(

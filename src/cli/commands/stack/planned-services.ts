@@ -67,7 +67,7 @@ export async function plannedServices(
   return services
 }
 
-/** Docker's line for a service. Without an id, the service is new. */
+/** The line that Docker prints when it creates or updates a service. `id` is undefined for a service that is created. */
 export function serviceLine(name: string, id: string | undefined): string {
   return id === undefined ? `Creating service ${name}\n` : `Updating service ${name} (id: ${id})\n`
 }

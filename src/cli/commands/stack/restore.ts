@@ -72,7 +72,7 @@ async function canRestoreAsRelease(client: ApiClient, { stack, services }: Stack
   return Surplus !== undefined && count <= LIMITS.releaseServices
 }
 
-/** Returns when the services exist, without waiting for their tasks. */
+/** Creates the missing objects in one release. Returns when the services exist, without waiting for their tasks. */
 async function restoreAsRelease(context: Context, client: ApiClient, backup: StackBackup): Promise<void> {
   const missing = backup.objects.filter(backup.isMissing)
   const payloads = (kind: Kind) => missing.filter((one) => one.kind === kind).map(({ spec }) => ({ Spec: spec }))

@@ -17,10 +17,7 @@ export function stackFilters(stack: string, filters: Filters = {}): Filters {
   return { ...filters, label: { ...filters.label, [`${STACK_LABEL}=${stack}`]: true } }
 }
 
-/**
- * Like `stackFilters`. With ANY_STACK, which stands for objects inside and outside of stacks, only the user's filters
- * apply.
- */
+/** Like `stackFilters`, but also accepts ANY_STACK, which stands for all objects of the cluster and adds no filter. */
 export const plannedFilters = (stack: string, filters: Filters = {}): Filters =>
   stack === ANY_STACK ? filters : stackFilters(stack, filters)
 

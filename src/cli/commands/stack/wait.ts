@@ -26,7 +26,7 @@ export const POLL_MS = 200
 
 export interface WaitOptions {
   readonly quiet: boolean
-  /** 0: no timeout; the wait fails only if the services make no progress. */
+  /** The time limit of the wait. With 0 there is no limit, but the wait still fails if the services make no progress. */
   readonly timeoutMs: number
 }
 

@@ -119,7 +119,7 @@ function rate(bytesPerSecond: number): string {
 }
 
 const BARS = '▁▂▃▄▅▆▇█'
-/** Marks a missing value. A blank would look like the end of the column. */
+/** The character for a missing value in a plot. A blank is not used, because it would look like the end of the column. */
 const GAP = '·'
 
 /**

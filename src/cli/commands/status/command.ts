@@ -26,7 +26,7 @@ function output(status: StatusJson, flags: Flags, nowMs: number): string {
   return statusText(status, nowMs, flags.on('all') ? 'all' : 'folded')
 }
 
-/** After this time, a note says that the daemon does not answer. A working manager answers sooner, even without a leader. */
+/** After this time, swarmctl prints a note that the daemon does not answer. A working manager answers sooner, even without a leader. */
 const SILENCE_NOTE_MS = 12_000
 
 /** Asks the daemon for the status. If the daemon cannot answer, that is itself the problem to report, so the error explains why. */

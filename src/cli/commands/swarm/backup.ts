@@ -40,8 +40,8 @@ async function sealedBackup(context: Context, flags: Flags, client: ApiClient): 
   const recipient = flags.text('recipient')
   if (recipient !== '') return await fetchBackup(client, flags, recipient)
   const secret = flags.on('unlock-key') ? await unlockKey(client) : await newPassphrase(context, flags)
-  // The manager encrypts the backup with a public key, never with a passphrase. So swarmctl sends a temporary public
-  // key, and encrypts the backup with the passphrase here.
+  // The manager encrypts a backup only with a public key, never with a passphrase. So swarmctl sends a temporary public key, decrypts the
+  // answer, and encrypts it again with the passphrase.
   const key = await newAgeKey()
   const archive = await openAgeFile(await fetchBackup(client, flags, key.recipient), key.identity)
   await readBackup(archive)
@@ -152,7 +152,7 @@ interface SnapshotJson {
   readonly Index: number
   readonly Term: number
   readonly SizeBytes: number
-  /** When a newer snapshot replaced this one. undefined: this is the latest snapshot. */
+  /** The time at which a newer snapshot replaced this one; undefined for the latest snapshot. */
   readonly ReplacedAt?: string
 }
 

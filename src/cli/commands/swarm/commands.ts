@@ -35,7 +35,7 @@ import {
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
 
-/** In nanoseconds, like the durations of flags. */
+/** The default of --await-nodes, in nanoseconds like the durations of flags. */
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
 const AVAILABILITIES = ['active', 'pause', 'drain']
 
@@ -233,8 +233,7 @@ async function joinToken(context: Context, flags: Flags, operands: readonly stri
     context.stdout.write(`${role === 'worker' ? JoinTokens.Worker : JoinTokens.Manager}\n`)
     return
   }
-  // The answer is not needed. But on a node that is no manager, this request fails with the error that the user should
-  // see.
+  // This request is sent only for its error: on a node that is no manager, it fails with the message that the user should see.
   await client.json<SwarmJson>('GET', '/swarm')
   const info = await client.json<InfoJson>('GET', '/info')
   await printJoinCommands(context, client, info.Swarm?.NodeID ?? '', [role])

@@ -33,7 +33,7 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
   }
 }
 
-/** An earlier backup at `path` stays until the new one is complete. */
+/** Writes the archive to a temporary file and then renames it, so that an earlier backup at `path` stays until the new one is complete. */
 async function save(archive: Readable, path: string): Promise<void> {
   const existing = await stat(path).catch(() => undefined)
   if (existing && !existing.isFile()) throw new Error(`${path} is not a regular file`)

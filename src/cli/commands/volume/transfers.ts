@@ -14,7 +14,10 @@ import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 
 const POLL_MS = 200
-/** After a move, the command waits this long for the tasks, which the user usually needs next. It succeeds even if they do not start. */
+/**
+ * After a move, the command waits this long for the volume's tasks to start, because the user usually needs them next. The command succeeds
+ * even if they do not start.
+ */
 const START_WITHIN_MS = 20_000
 
 const PHASES: Readonly<Record<string, string>> = {

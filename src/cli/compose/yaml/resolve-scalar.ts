@@ -5,7 +5,7 @@ import type { Scalar } from '../node.ts'
 
 export interface Resolved {
   readonly value: Scalar
-  /** The file has a float. This distinguishes 1.0 from 1. */
+  /** Whether the file writes the number as a float, which distinguishes 1.0 from 1. */
   readonly isFloat?: boolean
 }
 

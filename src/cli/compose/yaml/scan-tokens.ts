@@ -1,6 +1,6 @@
-// Splits text into tokens. It reads YAML 1.1 like docker, and also what only YAML 1.2 and Compose allow.
-// Only the colon after the first key shows that a mapping has begun. So the
-// scanner then inserts the tokens for the start of the mapping and of the key before the key itself.
+// Splits text into tokens. The scanner reads YAML 1.1 like docker, and also the syntax that only YAML 1.2 and Compose allow. That a mapping
+// has begun shows only at the colon after its first key. At that colon, the scanner goes back and inserts the tokens 'block mapping' and
+// 'key' before the key's own tokens.
 
 import { type PlainPlace, scanBlock, scanPlain, scanQuoted } from './scan-scalar.ts'
 import { isBlank, isBreak, isFlowSign, isGap, type Mark, TextCursor, YamlProblem } from './text-cursor.ts'
@@ -47,7 +47,7 @@ interface PossibleKey {
   readonly token: number
   readonly index: number
   readonly at: Mark
-  /** Only a key can be in this column, so it is an error if no colon follows. */
+  /** Whether the tokens begin in a column where only a key can stand, so that a missing colon is an error. */
   readonly isRequired: boolean
 }
 

@@ -25,9 +25,7 @@ export interface StructShape {
   readonly kind: 'struct'
   readonly name: string
   readonly fields: readonly Field[]
-  /**
-   * The field whose value Go prints for the whole struct (from its String method); undefined if there is no such field.
-   */
+  /** The name of the field that Go prints in place of the whole struct, if the struct has such a String method. */
   readonly shown: string | undefined
 }
 

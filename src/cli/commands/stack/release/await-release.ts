@@ -1,4 +1,4 @@
-// Waits for a stored release and prints its result. The command succeeds only if exactly this release becomes live.
+// Waits for a stored release and prints its result. The command succeeds only if this release becomes live, not if a later one does.
 
 import type { TaskJson } from '../../../../api/docker-json.ts'
 import { preStartSteps } from '../../../../api/hooks/pre-start.ts'
@@ -89,7 +89,10 @@ async function awaitUnchanged(
   return false
 }
 
-/** Makes Ctrl-C an error unless a person is at a terminal, because a cancelled CI job would take exit code 0 for a live release. */
+/**
+ * Makes Ctrl-C an error unless a person is at a terminal. A cancelled CI job must not exit with 0, which would mean that the release is
+ * live.
+ */
 function failUnlessInteractive(context: Context, message: string): void {
   if (!context.stdout.isTTY || context.environment.CI) throw new CliError(message, INTERRUPTED_EXIT_CODE)
 }
@@ -159,8 +162,8 @@ async function failureText(context: Context, { release, open }: Watched, timeout
 const NOTE = 'A migration is not undone'
 
 /**
- * Warns that a rollback restores specs but not data, if the release that it undoes may have migrated a database. Returns the warning for
- * the manual or automatic rollback `back`. Empty if no job and no hook has run since the restored release.
+ * Returns a warning that the manual or automatic rollback `back` restores specs but not data. There is no warning if no job and no hook,
+ * which might have migrated a database, has run since the restored release.
  */
 export async function migrationNote(releases: StackReleases, back: ReleaseJson): Promise<readonly string[]> {
   const names = new Set<string>()
@@ -178,7 +181,10 @@ export async function migrationNote(releases: StackReleases, back: ReleaseJson):
   return names.size === 0 ? [] : [`${NOTE}: what the jobs and hooks of ${[...names].join(', ')} have changed stays.`]
 }
 
-/** The services that may have run a migration. A step is `waiting` while its hooks run, so a waiting step with hooks counts too. */
+/**
+ * The services of a release that may have run a migration, as a job or in a `pre_start` hook. A service with hooks counts even if its step
+ * is still `waiting`, because hooks run in that state.
+ */
 function migrators({ Steps, Services = [] }: ReleaseJson): readonly string[] {
   const specs = new Map(Services.map(({ Name, Spec }) => [Name, Spec]))
   return Steps.filter(({ Service, Action, State }) => {

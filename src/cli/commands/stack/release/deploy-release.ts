@@ -29,8 +29,8 @@ import {
 } from './stack-releases.ts'
 
 /**
- * How often a deployment is planned at most if it conflicts with other deployments. A few attempts are enough, because each conflict means
- * that another deployment has made progress.
+ * The most times that a deployment is planned while it conflicts with other deployments. A few attempts are enough, because each conflict
+ * means that another deployment has made progress.
  */
 const MOST_PLANS = 10
 
@@ -41,9 +41,8 @@ export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
 }
 
 /**
- * Decides whether a deployment uses a release. Refuses a deployment that needs a release if none is possible.
- * @returns undefined if swarmctl must send the requests itself
- * @throws {CliError}
+ * Returns the stack's releases if the deployment can be a release, or undefined if swarmctl must send Docker's requests itself.
+ * @throws {CliError} if the deployment needs a release, and none is possible
  */
 export async function releasesFor(
   context: Context,
@@ -56,7 +55,7 @@ export async function releasesFor(
   const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
   const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
   if (areKept && services.length > 0 && count <= LIMITS.releaseServices) return releases
-  // `pre_start` steps need a release, except those with `per_replica`. If the daemon has no releases, those are refused too, because it
+  // `pre_start` steps need a release, except steps with `per_replica`. A daemon without releases cannot run `per_replica` steps either: it
   // would store their label and ignore it.
   const hooked = services.find(({ Spec }) => (areKept ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
   const needs = [

@@ -1,4 +1,4 @@
-// Waits for releases. The leader applies and evaluates them, so this class only reads.
+// Waits for releases and shows their progress. This code only reads a release's state; the leader applies and evaluates the release.
 
 import type { ServiceJson } from '../../../../api/docker-json.ts'
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson, ReleaseStepJson } from '../../../../api/releases/json.ts'
@@ -17,8 +17,8 @@ import { POLL_MS, readStack, ServiceWait, type StackReading, type WaitOptions } 
 import { isLate, RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
 /**
- * Poll interval while steps are being applied. It is short, because the leader applies an unblocked step at once, and a command with
- * --detach waits only for that.
+ * Poll interval while steps are being applied. It is short, because the leader applies a step as soon as nothing blocks it, and a command
+ * with --detach returns when these steps are applied.
  */
 const APPLIED_POLL_MS = 25
 
@@ -63,7 +63,7 @@ export class ReleaseWatch {
     }
   }
 
-  /** Retries while the managers do not answer. Returns undefined if the release is not in the history. */
+  /** Fetches a release, and retries while the managers do not answer. Returns undefined if the stack's history lacks the release. */
   async find(number: number): Promise<ReleaseJson | undefined> {
     const read = () => this.#reader.read(async () => ({ release: await this.#releases.get(number) }))
     return (await poll(this.#context.clock, { everyMs: POLL_MS }, read))?.release
@@ -82,7 +82,7 @@ export class ReleaseWatch {
     }
   }
 
-  /** Waits for the clean-up that follows when a release is live. Empty if it is not live yet. */
+  /** Waits until the leader has removed the objects that the live release no longer needs, and returns the result for each object. */
   async cleanUpOf(first: ReleaseJson): Promise<readonly CleanedObjectJson[]> {
     const endMs = this.#context.clock.nowMs() + RELEASE_TIMEOUT_MS
     for (;;) {
@@ -134,7 +134,7 @@ export class ReleaseWatch {
     }
   }
 
-  /** Release numbers restart at 1 when a stack is removed and deployed again, so the number alone does not identify a release. */
+  /** Fetches the release again. Its id is compared too, because release numbers restart at 1 when a stack is removed and redeployed. */
   async #current(release: ReleaseJson): Promise<ReleaseJson> {
     const current = await this.#releases.get(release.Number)
     if (current?.ID === release.ID) return current
@@ -177,7 +177,7 @@ class ReleaseProgress {
    *   step.
    */
   read({ Steps, State, TakenBackBy }: ReleaseJson, reading: StackReading, nowMs: number): void {
-    // If this release was replaced, the services now show the state of the next release.
+    // If another release has replaced this one, the services already show the state of that other release.
     const isReplaced = State === 'overtaken' || TakenBackBy !== undefined
     const services = new Map([...reading.services.values()].map((service) => [service.Spec.Name, service]))
     for (const stored of Steps) {

@@ -21,7 +21,7 @@ import { PROGRAM } from '../../../line/program.ts'
 import { payloadSpec } from '../created-objects.ts'
 import type { DesiredStack } from '../desired-stack.ts'
 
-/** How long swarmctl waits for the managers to answer or to act: long enough for a manager to restart. The release goes on meanwhile. */
+/** How long swarmctl waits for the managers to answer or to apply a step. It is long enough for a manager to restart. */
 export const RELEASE_TIMEOUT_MS = 60_000
 const REPEAT_MS = 200
 /**

@@ -1,6 +1,6 @@
 // Reports changed files. A file system event only says where to look; changes are found by comparing the disk with the previous scan. So an
-// atomic rename is one change, and a short-lived file is none. Chokidar is not used, because it stops watching a folder that replaces a
-// file.
+// atomic rename counts as one change, and a file that is created and deleted between two scans is not reported. The package Chokidar is not
+// used, because it stops watching a folder that replaces a file.
 
 import { type BigIntStats, existsSync, type FSWatcher, lstatSync, readdirSync, watch } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -12,7 +12,7 @@ import { pathBelow } from './path-patterns.ts'
 /** A path that was created, written or deleted. */
 export interface FileChange {
   readonly path: string
-  /** what the path is now, or was before it was deleted */
+  /** whether the path is a folder now, or was one before it was deleted */
   readonly isFolder: boolean
 }
 
@@ -37,7 +37,7 @@ const FOLDER = 'folder'
 /** Changes are batched until no event arrives for this long, because editors save in several steps, and Git writes many files. */
 const QUIET_MS = 50
 const MOST_WAITS = 10
-/** The kernel silently drops events when its queue is full. After this many events, all folders are read again. */
+/** After this many events in one batch, all folders are read again, because the kernel silently drops events when its queue is full. */
 const FLOOD_EVENTS = 1_000
 
 export class FileWatcher {
@@ -128,7 +128,10 @@ export class FileWatcher {
     return isCopyable && this.#options.concerns(path) ? `${stats.ino} ${stats.size} ${stats.ctimeNs}` : undefined
   }
 
-  /** Restarts the watcher, because another folder may now have this name. Reads the folder after that, so that no file is missed. */
+  /**
+   * Watches a folder and reads its entries. An existing watcher is replaced, because another folder may now have this name. The entries are
+   * read after the watch has begun, so that no file is missed.
+   */
   #read(path: string): void {
     const folder = this.#folders.get(path) ?? { watcher: undefined, stamps: new Map<string, string>() }
     this.#folders.set(path, folder)

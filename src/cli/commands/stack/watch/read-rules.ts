@@ -61,7 +61,7 @@ function isBound({ volumes = [] }: ServiceModel, path: string): boolean {
   )
 }
 
-/** Also works for a path that does not exist yet. */
+/** Resolves the symbolic links in a path, even if the path does not exist yet. */
 function withoutLinks(path: string): string {
   return existsSync(path) ? realpathSync(path) : join(withoutLinks(dirname(path)), basename(path))
 }

@@ -9,7 +9,7 @@ import type { ApiClient } from '../../../docker/client.ts'
 import { stackServices } from '../stack-objects.ts'
 import { fewOf, problemOf, type WatchOutput } from './watch-output.ts'
 
-/** `restart` also replaces tasks whose spec stays the same. */
+/** Why a service is deployed. With `restart`, the service's tasks are replaced even if its spec stays the same. */
 export type Deploy = 'deploy' | 'rebuild' | 'restart'
 
 export interface RedeployerOptions {

@@ -1,4 +1,5 @@
-// Keeps the containers of one service up to date with its journal. Containers are synced independently, so a slow node delays no other.
+// Copies the changed files that a SyncJournal records into the containers of one service. Each container is synced independently, so that a
+// slow node does not delay the others.
 
 import { backoffMs } from '../../../../lib/async/backoff.ts'
 import type { Scope } from '../../../../lib/async/scope.ts'
@@ -25,7 +26,10 @@ interface Receiver {
   /** the version of the SyncJournal up to which the container has all changes; undefined before the first sync */
   version: number | undefined
   isBusy: boolean
-  /** Commands run one at a time, in parallel with the syncs, so that a command that hangs does not delay any file. */
+  /**
+   * The `exec` commands that still have to run in the container. They run one at a time, but in parallel with the syncs, so that a command
+   * that hangs does not delay any file.
+   */
   readonly dueCommands: Set<WatchExec>
   running: WatchExec | undefined
   failure: { readonly text: string; readonly retries: number; readonly retryAtMs: number } | undefined
@@ -65,7 +69,7 @@ export class ServiceSync {
     this.#journal.rebuilds()
   }
 
-  /** Call this regularly: it also retries failed syncs. */
+  /** Sets the tasks whose containers are synced. Call this regularly, because it also retries failed syncs. */
   setTasks(tasks: readonly StartedTask[]): void {
     const receivers = tasks.map((task): [string, Receiver] => {
       this.#journal.sawImage(task.image)

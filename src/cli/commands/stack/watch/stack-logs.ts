@@ -40,7 +40,7 @@ export class StackLogs {
     this.#format = new LineFormat(options.client, new Flags(new Map([['no-task-ids', ['true']]])), 1)
   }
 
-  /** Call this regularly for each task that has had a container. */
+  /** Starts to print the task's log, unless it is already printed. Call this regularly for each task that has had a container. */
   follow(task: TaskJson): void {
     const { scope, context, output, since } = this.#options
     const hasEnded = isTerminal(task.Status.State ?? 'new')

@@ -7,7 +7,7 @@ import { NameResolver } from '../../../docker/names.ts'
 import { stackFilters, stackServices } from '../stack-objects.ts'
 
 export interface StartedTask {
-  /** "shop_web.2@node1" */
+  /** the task's name in messages, such as "shop_web.2@node1" */
   readonly name: string
   readonly containerId: string
   readonly image: string
@@ -35,7 +35,7 @@ export class StackTasks {
     this.#names = new NameResolver(client, true)
   }
 
-  /** Leaves out services that have never had a task. @throws {CliError} */
+  /** Lists the stack's services with their tasks. Services without any task are left out. @throws {CliError} */
   async list(signal: AbortSignal): Promise<readonly ServiceTasks[]> {
     const all = await this.#client.json<TaskJson[]>('GET', '/tasks', { filters: stackFilters(this.#stack), signal })
     const ids = new Set(all.map(({ ServiceID = '' }) => ServiceID))

@@ -65,7 +65,7 @@ export function readBatch(copies: readonly Copy[], warn: (text: string) => void)
   return { deleted: deleted.filter((target) => !gone.has(dirname(target))), written }
 }
 
-/** The names in the archive are relative to the container's root. */
+/** Packs the written paths into a tar archive, with names relative to the container's root. */
 export function archiveOf({ written }: SyncBatch, owner: Owner): Promise<Buffer> {
   const archive = pack()
   const whole = buffer(archive)

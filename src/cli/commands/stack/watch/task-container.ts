@@ -14,7 +14,7 @@ import { archiveOf, type Owner, type SyncBatch } from './sync-batch.ts'
 
 export interface ContainerAccess {
   readonly client: ApiClient
-  /** Only an admin may upload an archive to an engine. Other users need `tar` in the image. */
+  /** Whether the user is an admin. Only admins may upload an archive to an engine; for other users, `tar` runs in the container. */
   readonly isAdmin: boolean
   readonly signal: AbortSignal
 }
@@ -55,8 +55,9 @@ export class TaskContainer {
   }
 
   /**
-   * @returns why the container could not delete the paths
-   * @throws {CliError} if it was not reached
+   * Deletes the paths in the container.
+   * @returns the error text if `rm` fails, otherwise undefined
+   * @throws {CliError} if the container cannot be reached
    */
   async delete(paths: readonly string[]): Promise<string | undefined> {
     for (let at = 0; at < paths.length; at += PATHS_AT_ONCE) {
@@ -89,7 +90,10 @@ export class TaskContainer {
     return ExitCode
   }
 
-  /** Runs as the container's user, then as root, who owns most files of an image. Returns the error text if both fail. */
+  /**
+   * Runs a command as the container's user and, if that fails, as root, who owns most files of an image.
+   * @returns the error text if both attempts fail
+   */
   async #tool(Cmd: readonly string[], input?: Buffer): Promise<string | undefined> {
     let output = ''
     const keep = (bytes: Buffer): void => {
@@ -115,7 +119,7 @@ export class TaskContainer {
 }
 
 /**
- * Finds the ids of a container's user. The engine's own `copyUIDGID` fails for `1000:1000` in many versions.
+ * Finds the uid and gid of a container's user. The engine's own option for this, `copyUIDGID`, fails for `1000:1000` in many versions.
  * @param read gives the text of a file in the container; '' if there is none
  */
 export async function containerOwner(user: string, read: (path: string) => Promise<string>): Promise<Owner> {

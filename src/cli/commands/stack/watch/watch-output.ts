@@ -40,7 +40,7 @@ export function lineStream(onLine: (line: string) => void): Writable {
   })
 }
 
-/** "a, b, c, d and 3 more" */
+/** Lists the first names and counts the others: "a, b, c, d and 3 more". */
 export function fewOf(names: readonly string[]): string {
   return someOf(names, MOST_NAMES)
 }

@@ -10,9 +10,9 @@ export interface WatchRule {
   /** the service's name in the Compose file */
   readonly service: string
   readonly action: WatchAction
-  /** absolute, without symbolic links */
+  /** the watched path on this machine: absolute, and without symbolic links */
   readonly path: string
-  /** in the container; undefined if the action copies nothing */
+  /** the path in the container to which files are copied; undefined if the action copies nothing */
   readonly target: string | undefined
   readonly include: PathPatterns | undefined
   readonly ignore: PathPatterns
@@ -72,7 +72,7 @@ export function reactionsTo(rules: readonly WatchRule[], changes: readonly FileC
   })
 }
 
-/** A single file takes the target's name, unless the target is written as a folder. */
+/** The path in the container for a changed path. A single watched file is copied to `target` itself, unless that is written as a folder. */
 function targetOf(target: string, watched: string, source: string): string {
   const isFolder = /(?:^|\/)\.{0,2}$/.test(target)
   return posix.resolve('/', target, pathBelow(watched, source) || (isFolder ? posix.basename(source) : ''))

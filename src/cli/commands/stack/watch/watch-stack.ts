@@ -60,7 +60,7 @@ export async function watchStack(context: Context, flags: Flags, operands: reado
     warn: output.warn,
   })
   const scope = new Scope(context.interrupted())
-  // Each open request listens to this signal.
+  // Each open request adds a listener to this signal, so Node's warning about many listeners is turned off.
   setMaxListeners(0, scope.signal)
   try {
     await new StackWatch(setup, scope).run(watcher)

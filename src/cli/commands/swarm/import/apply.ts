@@ -61,7 +61,7 @@ export async function applyImport(context: Context, flags: Flags, path: string):
   const known = new Set(target.services.keys())
   writeList(context, 'Not taken over, or otherwise here', notTaken(file, { swarm, nodes, services: known }))
   writeList(context, 'Services with data', work.data.notes)
-  // The warnings are printed with the confirmation prompt. With --yes they go to stderr, because stdout may not be read.
+  // The warnings go to stdout, where the confirmation prompt follows. With --yes they go to stderr, because nobody may be reading stdout.
   const warned = flags.on('yes') ? context.stderr : context.stdout
   for (const text of work.data.warnings) warned.write(`Warning: ${text}\n`)
   if (!hasChanges(shown)) return

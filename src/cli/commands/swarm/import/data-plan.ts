@@ -40,7 +40,7 @@ export interface DataPlan {
   /** the import file, with the constraints and node labels that keep services on the nodes with their data */
   readonly file: SwarmFile
   readonly claims: readonly VolumeClaim[]
-  /** what is done for each service with data */
+  /** texts for the user that say how each service is kept with its data */
   readonly notes: readonly string[]
   /** warnings about services that may start without their data, or with the wrong data */
   readonly warnings: readonly string[]
@@ -54,7 +54,7 @@ interface Holder {
   readonly spec: ServiceSpec
   readonly places: SlotPlaces
   readonly isNew: boolean
-  /** whether the labels make the service's tasks stay on the node that has the data of at least one of the service's mounts */
+  /** whether at least one of the service's mounts keeps its tasks on the node that has the mount's data */
   readonly stays: boolean
 }
 
@@ -137,8 +137,8 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
 }
 
 /**
- * Whether a task stays on the node that has this mount's data. Without labels, it stays for a volume but not for a bind mount. The managers
- * use the same rule, except in a cluster that was upgraded from a version without volume records.
+ * Whether a task stays on the node that has this mount's data. Unless labels say otherwise, a task stays for a volume but not for a bind
+ * mount. The managers use the same rule, except in a cluster that was upgraded from a version without volume records.
  */
 function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
   return labelledToStay(isBind, labels, own, cluster) ?? !isBind
@@ -156,7 +156,10 @@ function writersOf({ services, places }: SwarmFile): ReadonlyMap<string, Readonl
   return writers
 }
 
-/** A service whose own nodes are unknown, or that only reads, is placed on the nodes where other services wrote its volumes. */
+/**
+ * The host of each slot of a service. If its own hosts are unknown, or it only reads its volumes, the service is placed on the host where
+ * other services wrote these volumes, provided that there is exactly one such host.
+ */
 function placesOf(
   name: string,
   spec: ServiceSpec,
@@ -173,7 +176,7 @@ function placesOf(
 /** The most slots that are listed for one service. This bounds the work for a number of replicas that the cluster will refuse anyway. */
 const MOST_SLOTS = 100_000
 
-/** The slots of the new service. A service without replicas gets its first slot when it is scaled up. */
+/** The slot numbers of the new service. A service with 0 replicas counts as having slot 1, which it gets when it is scaled up. */
 function slotsOf(spec: ServiceSpec): readonly number[] {
   return Array.from({ length: Math.min(replicasOf(spec) || 1, MOST_SLOTS) }, (_, at) => at + 1)
 }

@@ -32,7 +32,7 @@ interface Slot {
   /** the host that has the slot's data; '' if unknown */
   readonly host: string
   readonly record: VolumeJson | undefined
-  /** the hosts on which the slot's tasks have run, the last one first */
+  /** the hosts on which the slot's tasks have run, the most recent host first */
   readonly history: readonly string[]
 }
 
@@ -70,8 +70,8 @@ export function findPlaces(sources: PlaceSources): FoundPlaces {
 }
 
 /**
- * Host names by node id. A machine that has rejoined leaves a down node with the same name, which is harmless. Two nodes that are up with
- * the same name are different machines, so the name does not tell which has the data.
+ * Host names by node id. A name is left out if two ready nodes share it, because it then does not tell which machine has the data. A down
+ * node with the same name as a ready one is harmless: a machine that has rejoined leaves such a node behind.
  */
 function hostNames(nodes: readonly NodeJson[]): ReadonlyMap<string, string> {
   const byHost = groupBy(nodes, ({ Description }) => Description?.Hostname ?? '')
@@ -111,7 +111,7 @@ function slotsOf(
   })
 }
 
-/** A task that was rejected, or was stopped before it had a container, has not touched the data. */
+/** Whether the task may have touched the data. It has not if it was rejected, or was stopped before it had a container. */
 function hasStarted({ Status: { State, ContainerStatus } }: TaskJson): boolean {
   return State === 'running' || (STARTED.has(State) && Boolean(ContainerStatus?.ContainerID))
 }

@@ -1,5 +1,5 @@
-// The places of an import file: the node that has the data of each slot. Volumes stay on their machines when a Swarm is
-// taken over, so the new cluster has to start each slot where the old one left its data.
+// The `places` of an import file say which node has the data of each slot. Volumes stay on their machines when a Swarm is imported, so the
+// new cluster has to start each slot on the node where the old cluster left its data.
 
 import { type DataMount, dataMounts } from '../../../../api/data-mounts.ts'
 import type { Placement, ServiceSpec } from '../../../../api/spec.ts'
@@ -28,7 +28,7 @@ export function hasVolumePerSlot(serviceName: string, service: ServiceSpec): boo
   return localData(serviceName, service, 1).some(({ isPerSlot }) => isPerSlot)
 }
 
-/** Only replicated services have stable slots. */
+/** Whether the service is replicated, and so has stable slots. Global services and jobs have none. */
 export function isReplicated({ Mode }: ServiceSpec): boolean {
   return !(Mode?.Global ?? Mode?.GlobalJob ?? Mode?.ReplicatedJob)
 }
@@ -37,7 +37,7 @@ export function replicasOf({ Mode }: ServiceSpec): number {
   return Mode?.Replicated?.Replicas ?? 1
 }
 
-/** Sorted, without duplicates. */
+/** The hosts of all slots, sorted and without duplicates. */
 export function hostsOf(places: SlotPlaces): readonly string[] {
   return [...new Set(places.values())].toSorted()
 }

@@ -31,7 +31,7 @@ export interface SecretsToRead {
   /** The ids of the secrets, by name. */
   readonly ids: ReadonlyMap<string, string>
   readonly node: NodeJson | undefined
-  /** The image of the temporary service. undefined: `findImage` chooses one of the node's images. */
+  /** The image of the temporary service. If it is undefined, `findImage` chooses one of the node's images. */
   readonly image: string | undefined
 }
 
@@ -48,7 +48,7 @@ interface Place {
   readonly path: string
 }
 
-/** The result does not contain secrets with a driver, because the driver stores their contents outside the cluster. */
+/** Reads the contents of the secrets. Secrets with a driver are skipped, because the driver stores their contents outside the cluster. */
 export async function readSecrets(
   context: Context,
   client: ApiClient,

@@ -47,7 +47,7 @@ export async function readSwarm(client: ApiClient): Promise<SwarmReading> {
   const secrets = await client.json<readonly SecretJson[]>('GET', '/secrets')
   const configs = await client.json<readonly SecretJson[]>('GET', '/configs')
   const all = await client.json<readonly ServiceJson[]>('GET', '/services')
-  // Each cluster creates its own proxy. A copy would only take its name and ports.
+  // The proxy's service is not imported: each cluster creates its own, and an imported copy would occupy its name and ports.
   const services = all.filter(({ Spec }) => Spec.Name !== PROXY_SERVICE)
   const networkNames = await namesOf(client, networks, services)
   const byHost = groupBy(nodes, ({ Description }) => Description?.Hostname ?? '')
@@ -260,7 +260,7 @@ export async function plainContainerNotes(
   ]
 }
 
-/** Returns a failure as `problem`, because nodes that do not answer must not prevent saving the Swarm. */
+/** Lists the containers. A failure is returned as `problem` and not thrown, because a silent node must not prevent saving the Swarm. */
 async function listContainers(
   client: ApiClient,
 ): Promise<{ readonly containers: readonly Container[]; readonly problem: string }> {

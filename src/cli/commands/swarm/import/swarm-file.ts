@@ -20,7 +20,7 @@ const FORMAT = 2
 const READ_FORMATS: readonly unknown[] = [1, FORMAT]
 
 /**
- * The limits of a file. Many large configs (up to 1,000 KiB each) can exceed them. Such a Swarm must be imported in
+ * The size limits of an import file. A Swarm with many large configs (up to 1,000 KiB each) can exceed them, and must then be imported in
  * several files, with --only.
  */
 export const SWARM_FILE_LIMITS: YamlLimits = { bytes: 32 * 2 ** 20, nodes: 2_000_000 }
@@ -163,7 +163,9 @@ function entriesOf(entry: Entry | undefined, name: string): ReadonlyMap<string, 
   return entry === undefined || isNull(entry.node) ? new Map() : mapping(entry, name).entries
 }
 
-/** Reads null as an empty mapping, because YAML has null after a key when the user has deleted all entries below it. */
+/**
+ * Returns the entry's mapping. Null counts as an empty mapping, because a key has the value null once the user has deleted all below it.
+ */
 function mapping({ node }: Entry, name: string): MapNode {
   if (node.kind === 'map') return node
   if (isNull(node)) return { kind: 'map', entries: new Map(), at: node.at }
@@ -179,7 +181,7 @@ function textOf(entry: Entry | undefined): string {
   throw new ComposeError(node.at, 'must be a text')
 }
 
-/** Keys are slots as `service ps` shows them, such as `shop_db.1`. */
+/** The section `places`. Its keys name slots as `service ps` does, such as `shop_db.1`. */
 function placesYaml(places: Places): YamlMap {
   return new Map(
     [...places]
