@@ -9,7 +9,7 @@ const WORDS: Readonly<Record<Use, string>> = {
   applied: 'applied',
   unsupported: 'left out, with Docker’s warning',
   deprecated: 'left out, with Docker’s warning',
-  unheeded: 'left out, with a warning',
+  ignored: 'left out, with a warning',
   forbidden: 'refused, as by Docker',
   refused: 'refused',
 }

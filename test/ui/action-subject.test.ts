@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { OverviewNode, OverviewService } from '../../src/api/observe/overview.ts'
 import type { PageAction } from '../../src/api/page/actions.ts'
-import { haveSpecsChanged, lossOf, subjectOf } from '../../src/ui/model/action-subject.ts'
+import { haveSpecsChanged, replacedReason, subjectOf } from '../../src/ui/model/action-subject.ts'
 import { keptSlotName } from '../../src/ui/model/slots.ts'
 import { applyOverview, isOnLostNode, type Snapshot } from '../../src/ui/model/snapshot.ts'
 import { withNodeNames } from '../../src/ui/model/texts.ts'
@@ -18,7 +18,7 @@ const snapshotOf = (Services: readonly OverviewService[], Nodes: readonly Overvi
 t.test('an action loses an object that is removed, or replaced under its name', async (t) => {
   const opened = snapshotOf([overviewService('web')], [node('a')])
   const replaced = snapshotOf([overviewService('web', { ID: 'other' })], [node('b')])
-  const loss = (action: PageAction, now: Snapshot) => lossOf(subjectOf(action, opened), subjectOf(action, now))
+  const loss = (action: PageAction, now: Snapshot) => replacedReason(subjectOf(action, opened), subjectOf(action, now))
   const actions = {
     service: { kind: 'restart', service: 'web' },
     node: { kind: 'drain', node: 'n2' },

@@ -27,7 +27,7 @@ import { contextFile, contextTlsFolder, MANAGERS_KEY } from '../docker/docker-co
 import { CliError } from '../line/cli-error.ts'
 import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
 import { printListing, row } from '../output/listing.ts'
-import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './rbac-shared.ts'
+import { accessText, rightsText, stacksText, warnOfUnreachableManagers, withUpgradeAdvice } from './rbac-shared.ts'
 
 const PATH = '/swarmd/access'
 const LACK = 'gives no access from afar'
@@ -57,7 +57,7 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
       ...(expiry !== undefined && { Expiry: expiry }),
       ...(flags.on('renew') && { Renew: true }),
     }
-    const granted = await ofNewManagers(LACK, client.json<GrantedAccessJson>('POST', PATH, { body }))
+    const granted = await withUpgradeAdvice(LACK, client.json<GrantedAccessJson>('POST', PATH, { body }))
     const archive = contextArchive(name, granted, keyPem, context.clock.wallMs())
     if (output === undefined) {
       context.stdout.write(archive)
@@ -140,7 +140,7 @@ function contextArchive(name: string, granted: GrantedAccessJson, keyPem: string
 
 async function list(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
-  const accesses = await ofNewManagers(LACK, client.json<readonly AccessJson[]>('GET', PATH))
+  const accesses = await withUpgradeAdvice(LACK, client.json<readonly AccessJson[]>('GET', PATH))
   const nowMs = context.clock.wallMs()
   printListing(context, {
     format: flags.text('format'),
@@ -176,7 +176,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
 async function revoke(context: Context, _flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
   for (const name of names) {
-    await ofNewManagers(LACK, client.text('DELETE', `${PATH}/${encodeURIComponent(name)}`))
+    await withUpgradeAdvice(LACK, client.text('DELETE', `${PATH}/${encodeURIComponent(name)}`))
     context.stdout.write(`${name}\n`)
   }
   await warnOfUnreachableManagers(context)

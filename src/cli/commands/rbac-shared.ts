@@ -33,7 +33,7 @@ export function accessText(state: AccessState, until: string, nowMs: number): st
  * Returns `answer`, but replaces an older manager's error "page not found" by the advice to upgrade.
  * @param lack completes the sentence "a manager is of a version that …"
  */
-export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promise<T> {
+export async function withUpgradeAdvice<T>(lack: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer
   } catch (error) {

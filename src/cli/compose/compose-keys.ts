@@ -9,6 +9,7 @@ import {
   dict,
   driverOptions,
   extensible,
+  ignored,
   list,
   type MapShape,
   map,
@@ -18,7 +19,6 @@ import {
   refused,
   text,
   textOrList,
-  unheeded,
 } from './shape.ts'
 
 const SETTINGS_KEY = 'x-swarmctl'
@@ -85,7 +85,7 @@ const topVolume = map(
     driver_opts: driverOptions,
     external,
     labels: pairs,
-    'x-cluster-spec': unheeded(clusterSpec, 'cluster volumes are made by `docker volume create`, not by a stack'),
+    'x-cluster-spec': ignored(clusterSpec, 'cluster volumes are made by `docker volume create`, not by a stack'),
   },
   nullable,
 )
@@ -121,7 +121,7 @@ const config = map(
 export const fileShape: MapShape = map(
   {
     version: applied(text, 'any; it changes nothing'),
-    name: unheeded(text, 'the name of the stack is on the command line'),
+    name: ignored(text, 'the name of the stack is on the command line'),
     include: applied(
       list(choice(text, map({ path: textOrList, env_file: textOrList, project_directory: text }))),
       'files on this machine',

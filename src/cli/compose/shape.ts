@@ -58,11 +58,11 @@ export type Shape = ScalarShape | ListShape | MapShape | DictShape | ChoiceShape
  * How swarmctl treats a key:
  * applied - the key has an effect, which `reason` explains if it is not obvious;
  * unsupported, deprecated - the key is ignored with docker's warning;
- * unheeded - the key is ignored with a warning of swarmctl, while docker ignores it silently or refuses it;
+ * ignored - the key is ignored with a warning of swarmctl, while docker ignores it silently or refuses it;
  * forbidden - docker refuses the file, and so does swarmctl;
  * refused - a key of the Compose Specification that cannot work in a cluster.
  */
-export type Use = 'applied' | 'unsupported' | 'deprecated' | 'unheeded' | 'forbidden' | 'refused'
+export type Use = 'applied' | 'unsupported' | 'deprecated' | 'ignored' | 'forbidden' | 'refused'
 
 export interface Row {
   readonly use: Use
@@ -98,7 +98,7 @@ export const map = (keys: Readonly<Record<string, Row | Shape>>, options: Partia
 export const applied = (shape: Shape, how = ''): Row => ({ use: 'applied', shape, reason: how })
 export const unsupported = (shape: Shape, reason: string): Row => ({ use: 'unsupported', shape, reason })
 export const deprecated = (shape: Shape, reason: string): Row => ({ use: 'deprecated', shape, reason })
-export const unheeded = (shape: Shape, reason: string): Row => ({ use: 'unheeded', shape, reason })
+export const ignored = (shape: Shape, reason: string): Row => ({ use: 'ignored', shape, reason })
 export const forbidden = (reason: string): Row => ({ use: 'forbidden', shape: any, reason })
 export const refused = (reason: string): Row => ({ use: 'refused', shape: any, reason })
 

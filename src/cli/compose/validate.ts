@@ -218,10 +218,10 @@ export function useWarnings(root: MapNode, shape: Shape, isBuilding: boolean): r
   const found = findUses(root, shape, '').filter(({ entry, path }) => !isNull(entry.node) && !unsaid.test(path))
   const unsupported = [...new Set(found.filter(({ use }) => use === 'unsupported').map(({ key }) => key))].sort()
   const deprecated = found.filter(({ use }) => use === 'deprecated')
-  const unheeded = found.filter(({ use }) => use === 'unheeded')
+  const ignored = found.filter(({ use }) => use === 'ignored')
   return [
     ...(unsupported.length > 0 ? [`Ignoring unsupported options: ${unsupported.join(', ')}\n`] : []),
     ...(deprecated.length > 0 ? [`Ignoring deprecated options:\n\n${reasons(deprecated)}\n`] : []),
-    ...unheeded.map(({ path, reason, entry }) => `${place(entry.keyAt)}: ignoring ${path}: ${reason}`),
+    ...ignored.map(({ path, reason, entry }) => `${place(entry.keyAt)}: ignoring ${path}: ${reason}`),
   ]
 }

@@ -13,7 +13,7 @@ import { ComposeError } from '../compose/node.ts'
 import { type ApiClient, isUnknownOpenRoute, restrictedRole } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type BuildCall, buildArguments } from './build-arguments.ts'
-import { type Builder, findBuilder, mustDocker, runDocker } from './builder.ts'
+import { type Builder, dockerOutput, findBuilder, runDocker } from './builder.ts'
 
 /** What all builds of a stack share. */
 export interface BuildSite {
@@ -144,7 +144,7 @@ async function runBuild(
   const shown = isQuiet ? undefined : context.stderr
   const { isOk, output } = await runDocker(environment, words, { input: call.dockerfile, shown, signal })
   if (!isOk) throw new CliError(`${output}the build of service ${service} failed, so nothing was changed`)
-  const [inspected] = JSON.parse(await mustDocker(builder, ['image', 'inspect', own])) as [{ readonly Id: string }]
-  await mustDocker(builder, ['image', 'rm', own])
+  const [inspected] = JSON.parse(await dockerOutput(builder, ['image', 'inspect', own])) as [{ readonly Id: string }]
+  await dockerOutput(builder, ['image', 'rm', own])
   return { id: inspected.Id, content: inspectedContent(inspected) }
 }

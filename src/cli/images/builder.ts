@@ -108,7 +108,11 @@ export async function runDocker(
  * @returns what docker prints
  * @throws {CliError} with docker's message
  */
-export async function mustDocker({ environment }: Builder, words: readonly string[], run?: DockerRun): Promise<string> {
+export async function dockerOutput(
+  { environment }: Builder,
+  words: readonly string[],
+  run?: DockerRun,
+): Promise<string> {
   const { isOk, stdout, output } = await runDocker(environment, words, run)
   if (!isOk) throw new CliError(`docker ${words.slice(0, 2).join(' ')} failed: ${output.trim()}`)
   return stdout

@@ -26,7 +26,7 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import { DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type BuildSite, type BuiltService, type BuiltVariant, imagesPath } from './build-service.ts'
-import { mustDocker } from './builder.ts'
+import { dockerOutput } from './builder.ts'
 
 /**
  * Uploads an image to the manager, and has it pushed to the nodes. A failed push to a node causes only a warning, because the node asks for
@@ -58,7 +58,7 @@ async function upload(
   if (Present) return
   await inTemporaryFolder(async (folder) => {
     const file = join(folder, 'image.tar')
-    await mustDocker(builder, ['image', 'save', `--output=${file}`, id])
+    await dockerOutput(builder, ['image', 'save', `--output=${file}`, id])
     const saved = await readSavedImage(file, layers)
     let Bytes = 0
     const send = async (common: number): Promise<void> => {

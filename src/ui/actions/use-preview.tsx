@@ -7,7 +7,7 @@ import type { ReleaseJson } from '../../api/releases/json.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'
-import { haveSpecsChanged, lossOf, subjectOf } from '../model/action-subject.ts'
+import { haveSpecsChanged, replacedReason, subjectOf } from '../model/action-subject.ts'
 import { FieldChanges, ReleaseChanges } from '../parts/field-changes.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 import type { PlainAction } from './action-texts.ts'
@@ -29,7 +29,7 @@ export function usePreview(offered: PlainAction, isRunning: boolean): Preview {
   const { snapshot, isLive } = useCluster()
   const subject = subjectOf(offered, snapshot)
   const [opened] = useState(subject)
-  const loss = lossOf(opened, subject)
+  const loss = replacedReason(opened, subject)
   const action = isRunning || loss ? undefined : offered
   const ofService = useServicePreview(
     action && 'service' in action ? opened.id : undefined,

@@ -23,7 +23,7 @@ export function subjectOf(action: PageAction, snapshot: Snapshot): Subject {
 }
 
 /** @returns why the action cannot be done, if its object is not the one for which the dialog was opened */
-export function lossOf(opened: Subject, { noun, id }: Subject): string | undefined {
+export function replacedReason(opened: Subject, { noun, id }: Subject): string | undefined {
   if (id === undefined) return `This ${noun} was removed.`
   return id === opened.id ? undefined : `This ${noun} was removed, and another one has its name now.`
 }

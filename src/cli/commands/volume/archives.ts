@@ -85,11 +85,11 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
 type Place = Pick<VolumeJson, 'Node' | 'NodeID' | 'Name' | 'Slots' | 'State'>
 
 /** Returns a note if no slot uses the restored volume: restoring to another node does not move a slot there. */
-export function unusedNote(reference: string, namesakes: readonly Place[]): string {
-  const restored = namesakes.find(({ Node, NodeID, Name }) =>
+export function unusedNote(reference: string, sameName: readonly Place[]): string {
+  const restored = sameName.find(({ Node, NodeID, Name }) =>
     [Node, NodeID].some((node) => `${node}/${Name}` === reference),
   )
-  const [used, ...others] = namesakes.filter(
+  const [used, ...others] = sameName.filter(
     ({ Slots, State }) => Slots.length > 0 && State !== 'missing' && State !== 'unreachable',
   )
   if (!used || restored?.Slots.length !== 0) return ''

@@ -50,10 +50,10 @@ export function findPlaces(sources: PlaceSources): FoundPlaces {
     const name = Spec.Name ?? ''
     if (!isReplicated(Spec) || localData(name, Spec, 1).length === 0) continue
     const slots = currentSlots(service, slotsOf(service, tasks.get(ID) ?? [], hosts, sources.records ?? []))
-    const namesakes = [...new Set([1, ...slots.map(({ slot }) => slot)])]
+    const sameName = [...new Set([1, ...slots.map(({ slot }) => slot)])]
       .flatMap((slot) => localData(name, Spec, slot))
       .flatMap((mount) => records.get(mount.name) ?? [])
-    requireSettled(namesakes)
+    requireSettled(sameName)
     const known = slots.filter(({ host }) => host !== '')
     const keepsNumbers = hasVolumePerSlot(name, Spec)
     const found = new Map(known.map(({ slot, host }, at) => [keepsNumbers ? slot : at + 1, host]))
