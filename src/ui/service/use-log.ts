@@ -20,7 +20,7 @@ export interface LogQuery {
 }
 
 export interface Log {
-  /** While a longer tail loads, this is still the buffer of the shorter one. */
+  /** The lines to show. While more past lines are being fetched, this is still the earlier buffer with fewer lines. */
   readonly buffer?: LogBuffer
   readonly state: 'loading' | 'live' | 'ended' | 'broken'
   readonly hasEarlier?: boolean
@@ -97,7 +97,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
     return false
   }
   show({ state: 'loading', problem: undefined })
-  // A followed stream does not say where its old lines end, so the old lines are fetched with a separate request.
+  // The past lines are fetched with a separate request, because a followed stream does not mark where they end and new lines begin.
   let buffer = new LogBuffer()
   while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted) buffer = new LogBuffer()
   show({ buffer, state: 'live', hasEarlier: buffer.longestTail >= tail })

@@ -1,4 +1,4 @@
-// Connects to the cluster, and shows the view that the address names beside the navigation.
+// The page's outer frame. It connects to the cluster, and shows the navigation and the view that the URL selects.
 
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'

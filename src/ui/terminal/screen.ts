@@ -19,7 +19,7 @@ export interface Screen {
 
 /** A WebSocket cannot slow its sender down, so output beyond this backlog is skipped. */
 const BACKLOG_BYTES_MAX = 8 * 2 ** 20
-/** A long paste is split, because `swarmctl ui` limits the size of a message. */
+/** The most input in one message. A long paste is split, because `swarmctl ui` limits the size of a message. */
 const INPUT_BYTES_MAX = 2 ** 15
 
 /** The screen fills the element, takes its font and colours, and lasts until the signal aborts. */
