@@ -91,7 +91,7 @@ export interface EnvFileModel {
   readonly from: string
   readonly format?: string
   readonly required?: boolean
-  /** Whether `env_file` has the short form, which is only a path. Then the file's lines have no quotes or variables. */
+  /** Whether `env_file` has the short form, which is only a path. Quotes and `$` in that file are then ordinary characters. */
   readonly isPlain: boolean
   readonly at: Position
 }

@@ -1,15 +1,15 @@
 // Decides when a node is down. Pure: a table of deadlines for the dispatcher. A node's deadline depends on what happened:
 //
-// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period, counted from the time at
-//   which the leader has asked for the next heartbeat.
-// - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running: 10 s, or one
-//   heartbeat period if that is longer.
-// - The node has announced a planned stop: the announced time, at most 60 s. If a witness (api/witness.ts) reports in place of the stopped
-//   swarmd, the node is also down when that witness has been silent for a heartbeat period.
-// - A new leader was elected: as long as after a crash, and longer while other nodes are still connecting. The leader of a large cluster
-//   needs a while to accept all nodes, and those at the end of the queue are not down.
-// - The leader was stalled for so long that workers may have given up their sessions: as after an election.
-// - Many nodes of a large cluster are silent: as long as `EvictionLimiter` spares the node, unless it has announced its stop.
+// - If the connection is open but silent, the network is broken or the process hangs. The node then gets one heartbeat period, counted from
+//   the time at which the leader has asked for the next heartbeat.
+// - If the connection was closed without a goodbye, swarmd has crashed or restarts, and its containers still run. The node then gets 10 s,
+//   or one heartbeat period if that is longer.
+// - If the node has announced a planned stop, it gets the announced time, at most 60 s. If a witness (api/witness.ts) reports in place of
+//   the stopped swarmd, the node is also down when that witness has been silent for a heartbeat period.
+// - After an election, every node gets the same time as after a crash. That time grows while other nodes are still connecting, because the
+//   leader of a large cluster needs a while to accept them all.
+// - The same holds after the leader was stalled for so long that workers may have given up their sessions.
+// - If many nodes of a large cluster are silent, `EvictionLimiter` may extend the deadline of a node that has announced no stop.
 
 import { returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'

@@ -212,7 +212,8 @@ interface Guarded {
 }
 
 /**
- * The routes that the proxy must match by Traefik's stricter rules, so that no request bypasses another route's access checks.
+ * The routes that get `SiteRoute.isStrict`. They match paths exactly as Traefik does, so that they do not take a request for which another
+ * route has access checks.
  * @param all the routes, highest priority first
  */
 function strictRoutes(all: readonly Guarded[]): ReadonlySet<Route> {

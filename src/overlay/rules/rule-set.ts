@@ -42,8 +42,8 @@ export interface TaskAddresses {
 }
 
 /**
- * Call `full` first, and again after a script has failed or the kernel's tables were damaged. The scripts of all other
- * methods contain only the difference to the previous script. No script interrupts a connection.
+ * Each method returns a script for `nft`. Call `full` first, and again after a script has failed or the kernel's tables were damaged.
+ * The other methods return only the difference to the previous script. No script interrupts a connection.
  */
 export class RuleSet {
   readonly #options: RuleSetOptions
