@@ -1,14 +1,23 @@
-// Volumes on machines that half work: moves that keep failing, broken tunnels, lost identities and wrong clocks.
+// Volumes on machines that half work: moves that keep failing, broken tunnels, lost identities, wrong clocks and reset disks.
 
 import t from 'tap'
-import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
+import type { StreamFrame } from '../../src/api/dispatcher.ts'
+import { Tunnel } from '../../src/api/tunnel.ts'
+import { chosen, firstLineage, granted, type Lineage } from '../../src/api/volumes/lineage.ts'
+import { errorCode } from '../../src/lib/errors.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
+import type { Links } from '../../src/manager/links/links.ts'
+import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, completeMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { hasOutdatedCopy } from '../../src/manager/volumes/problems.ts'
 import { takeoverOf } from '../../src/manager/volumes/recovery.ts'
+import { Transfer } from '../../src/manager/volumes/transfer.ts'
+import { serveCommand } from '../../src/worker/streams/serve-command.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
+import type { SimulatedEngine } from '../sim/machine/simulated-engine.ts'
+import { SimulatedVolumes } from '../sim/machine/simulated-volumes.ts'
 import { listed } from './support/problem-watch.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import { COPIED, DATA, keep, places, random, record, report, spec, start } from './support/volume-cluster.ts'
@@ -110,4 +119,83 @@ t.test('a date from the future neither keeps a copy fresh, nor makes it too old'
     await c.changeNode('n1', () => ({ downSince: formatTime(nowMs + lostMs) }))
     t.equal(takeoverOf(c.store, [record(c)], { nowMs }).kind, kind, `copied at ${takenMs}, lost at ${lostMs}`)
   }
+})
+
+/** The volume on n1 and its copies on n2. Its record has the lineage `known`, and no survey follows. */
+async function copying(known: Lineage, checksReached = true) {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', { lineage: known })
+  const { clock } = c
+  const { signal } = new AbortController()
+  const node = () => new SimulatedVolumes({ up: true } as SimulatedEngine, clock, random)
+  const [source, target] = [node(), node()]
+  const commands = new NodeCommands(async (nodeId, command) => {
+    const towards = (other: () => Tunnel) => ({
+      send: (frame: StreamFrame) => void clock.setTimer(1, () => other().receive(frame)),
+      close: () => void clock.setTimer(1, () => other().lost()),
+    })
+    const near: Tunnel = new Tunnel(towards(() => far))
+    const far: Tunnel = new Tunnel(towards(() => near))
+    const understood = JSON.stringify(command, (key, value) =>
+      key === 'reached' && !checksReached ? undefined : value,
+    )
+    void serveCommand({ volumes: nodeId === 'n1' ? source : target, clock }, JSON.parse(understood), far, signal)
+    return near
+  }, clock)
+  const relayed: Pick<Links, 'during'> = { during: (_nodeIds, linked, work) => work({ detour: 'no link' }, linked) }
+  const options = {
+    toNodeId: 'n2',
+    history: '',
+    commands,
+    links: relayed as Links,
+    onProgress: () => {},
+    clock,
+    signal,
+  }
+  let generation = 0
+  return {
+    source,
+    copiedRows: () => target.disks().map(({ writes }) => writes.length),
+    setDisk: (lineage: Lineage, rows: number): void => {
+      const writes = Array.from({ length: rows }, (_, at) => ({ id: String(at), name: 'data', wallMs: 0 }))
+      source.volumes.set('data', { stamp: 's1', labels: {}, writes, lineage })
+    },
+    copy: (maxPauseMs = 1_000): Promise<string | undefined> => {
+      const volume = record(c)
+      const copies = [{ nodeId: 'n2', generation, takenAt: '', pauseMs: 0 }]
+      const made = new Transfer({ ...options, group: [{ ...volume, copies }] }).finish(++generation, maxPauseMs)
+      return clock.wait(
+        made.then(() => 'copied', errorCode),
+        60_000,
+        'the copy',
+      )
+    },
+  }
+}
+
+const SNAPSHOT = firstLineage('data', 's1')
+
+t.test('no copy or move takes data from a disk that was reset, also before a survey has noticed it', async (t) => {
+  const choice = chosen(SNAPSHOT, { branch: 'b', stamp: 's1', history: '', stillAt: '', replaces: [] })
+  for (const [what, known, current] of [
+    ['the record has a later state', { ...SNAPSHOT, state: 2 }, { ...SNAPSHOT, state: 2 }],
+    ['only the copy has a later state', SNAPSHOT, SNAPSHOT],
+    ['the record has a later branch', choice, choice],
+  ] as const) {
+    const { source, setDisk, copy, copiedRows } = await copying(known)
+    setDisk(current, 23)
+    t.equal(await copy(), 'copied')
+    setDisk(SNAPSHOT, 6)
+    t.same([await copy(), await copy(0), copiedRows()], ['VOLUME_MISSING', 'VOLUME_MISSING', [23]], what)
+    t.same(source.volumes.get('data')?.lineage, SNAPSHOT, 'the attempts do not make the data look newer')
+  }
+})
+
+t.test('the leader refuses the copy of a reset disk if an older swarmd sends it', async (t) => {
+  const known = { ...SNAPSHOT, state: 5 }
+  const { setDisk, copy, copiedRows } = await copying(known, false)
+  setDisk(known, 23)
+  t.equal(await copy(), 'copied')
+  setDisk(known, 6)
+  t.same([await copy(), copiedRows()], ['VOLUME_MISSING', [23]])
 })

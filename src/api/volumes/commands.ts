@@ -10,7 +10,10 @@ import type { RequiredVolume, VolumeStorage } from './record.ts'
 export const ALIVE_EVERY_MS = 5_000
 export const MAX_VOLUMES_PER_NODE = 20_000
 
-/** A volume on its own node. `id` is the id of its record in the store, and also identifies its copies on other nodes. */
+/**
+ * A volume on its own node. `id` is the id of its record in the store, and also identifies its copies on other nodes. `hold` and `send`
+ * refuse data that is older than `reached`; an older swarmd does not check that.
+ */
 export interface SourceVolume extends RequiredVolume {
   readonly id: string
 }
@@ -98,8 +101,11 @@ export type VolumeNote =
   | { readonly kind: 'alive' }
   | { readonly kind: 'held' }
   | { readonly kind: 'release' }
-  /** The receiver is ready. Its copy has all changes before `sinceMs` on the sender's clock; 0 if it does not know what the copy has. */
-  | { readonly kind: 'ready'; readonly sinceMs: number }
+  /**
+   * The receiver is ready. Its copy has all changes before `sinceMs` on the sender's clock; 0 if it does not know what the copy has.
+   * `copied` has the lineages of its complete copies of the volume; absent from an older receiver.
+   */
+  | { readonly kind: 'ready'; readonly sinceMs: number; readonly copied?: readonly Lineage[] }
   | ({ readonly kind: 'changes' } & Changes)
   | ({ readonly kind: 'progress' } & Progress)
   | { readonly kind: 'done'; readonly result?: unknown }

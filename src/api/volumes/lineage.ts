@@ -168,9 +168,19 @@ export function unpacked(name: string, branching: Branching): Lineage {
   return { ...rest, past: past.slice(1), writtenAt: branching.stillAt }
 }
 
+/** What a volume is known to have reached. Without `past`, only an earlier state of the same branch can be recognized. */
+export type Reached = Pick<Lineage, 'branch' | 'state'> & Partial<Pick<Lineage, 'past'>>
+
 /** Whether the volume was reverted to an earlier state, for example by restoring an older disk or snapshot. */
-export function isReverted(found: Lineage, known: Pick<Lineage, 'branch' | 'state'>): boolean {
+export function isReverted(found: Reached, known: Reached): boolean {
   return found.branch === known.branch && found.state < known.state
+}
+
+/** Whether the volume was reverted to an earlier state, or to a branch that an archive or a user's choice has replaced. */
+export function isOlder(found: Lineage, known: Reached): boolean {
+  if (found.branch === known.branch) return isReverted(found, known)
+  const { branch, past = [] } = known
+  return replaces({ past }, found) && !found.past.some((one) => one.branch === branch)
 }
 
 /** Whether `one` has every write of `other`. */
@@ -182,7 +192,7 @@ export function contains(one: Lineage, other: Lineage): boolean {
 }
 
 /** Whether the cluster has replaced `other` with `one`, and no task was granted write access to `other` since. */
-export function replaces(one: Lineage, other: Lineage): boolean {
+export function replaces(one: Pick<Lineage, 'past'>, other: Lineage): boolean {
   return one.past.some(({ branch, grants }) => branch === other.branch && grants >= other.grants)
 }
 

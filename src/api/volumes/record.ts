@@ -2,7 +2,7 @@
 // The record moves with the data: a move changes its node in one transaction. Same-named volumes on different nodes have separate records.
 
 import type { Labels } from '../spec.ts'
-import type { Lineage } from './lineage.ts'
+import type { Lineage, Reached } from './lineage.ts'
 
 export interface VolumeRecord {
   /** `Name` is the volume's name in the engine, or the source path of a bind mount */
@@ -129,7 +129,7 @@ export interface RequiredVolume {
   readonly name: string
   readonly stamp: string
   /** the branch and state that the volume's lineage is known to have reached */
-  readonly reached?: Pick<Lineage, 'branch' | 'state'>
+  readonly reached?: Reached
 }
 
 /** Whether two stamps may belong to the same volume. A node cannot always read or write a stamp, so an empty stamp matches any other. */

@@ -26,7 +26,7 @@ import { nodeName } from './volume-texts.ts'
 import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './volume-users.ts'
 
 export interface JobContext extends Omit<LoopOptions, 'subscribe'>, Omit<TransferOptions, 'toNodeId' | 'history'> {
-  readonly surveyor: Pick<Surveyor, 'survey'>
+  readonly surveyor: Pick<Surveyor, 'survey' | 'catchUp'>
 }
 
 const SOURCE_FAULTS: ReadonlySet<string> = new Set([
@@ -55,7 +55,10 @@ export async function runJob(job: VolumeJob, context: JobContext): Promise<void>
 }
 
 async function copy(transfer: Transfer, generation: number, context: JobContext): Promise<void> {
-  const { group, view, commands, signal } = context
+  const { group, view, commands, surveyor, signal } = context
+  // A node may have returned with an older disk. An older swarmd does not refuse to send it, and raises its state with each attempt.
+  await surveyor.catchUp(group[0].nodeId, signal)
+  if (group.some(({ id }) => view.get('volume', id)?.presence === 'missing')) return
   for (const volume of group) {
     const { hook: command } = settingsOf(view, [volume])
     if (command) await commands.call(volume.nodeId, { kind: 'hook', name: volume.spec.Name, command }, signal)

@@ -95,6 +95,12 @@ export class Surveyor {
     return inventory
   }
 
+  /** Surveys the node now if a survey is due or under way, as after its return. If that fails, the loop tries again. */
+  async catchUp(nodeId: string, signal: AbortSignal): Promise<void> {
+    if (this.#due.has(nodeId) || this.#asking.has(nodeId))
+      await this.survey(nodeId, SIZE_AGE_MS, signal).catch(() => {})
+  }
+
   /** Runs `work`, which deletes copies and removes them from the records. A survey that overlaps with it does not add them back. */
   async dropping<T>(work: () => Promise<T>): Promise<T> {
     this.#drops.begun++
@@ -191,7 +197,9 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
     // A rediscovered copy may have a later state than the volume, if the volume's disk was reset to an earlier state.
     const isFoundLater = next.lineage?.state !== old.lineage?.state && next.lineage?.stillAt === old.lineage?.stillAt
     if (isFoundLater && next.copies.length > 0) return [next.nodeId]
-    if (next.problem && next.problem.at !== old.problem?.at) return [next.nodeId]
+    // If the source has refused a copy, perhaps only the target's copies show that the volume's disk was reset.
+    if (next.problem && next.problem.at !== old.problem?.at)
+      return next.problem.isOfSource ? [next.nodeId, next.problem.nodeId] : [next.nodeId]
   }
   return []
 }

@@ -53,7 +53,7 @@ export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
     return `its tasks use ${group.length} volumes together, and the limit is ${MAX_GROUP_SIZE}`
   for (const { spec, storage, presence } of group) {
     if (storage !== 'plain') return `${spec.Name} is not a volume of the driver local without options`
-    if (presence === 'missing') return `${spec.Name} was removed from its node`
+    if (presence === 'missing') return `${spec.Name} is missing on its node`
   }
   const contested = group.find((volume) => isContested(view, volume))
   if (contested) return `other data may be newer than ${contested.spec.Name}: see \`swarmctl volume check\``

@@ -4,13 +4,13 @@ import type { Volume } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import type { Progress, SourceVolume } from '../../api/volumes/commands.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
-import { type Lineage, MAX_HOLDERS, parseLineage } from '../../api/volumes/lineage.ts'
+import { isOlder, isReverted, type Lineage, MAX_HOLDERS, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
-import { errorCode } from '../../lib/errors.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import type { Links, Way } from '../links/links.ts'
 import type { NodeCommands, OpenCommand } from '../links/node-commands.ts'
-import type { VolumeGroup } from './volume-users.ts'
+import { lineageOf, type VolumeGroup } from './volume-users.ts'
 
 /** If a pass over the running volumes takes this long, much may have changed meanwhile, so another pass follows before the tasks pause. */
 const LONG_PASS_MS = 5_000
@@ -30,6 +30,7 @@ export interface TransferOptions {
 /** An open `receive` command on the target node, which waits for the data of one volume. */
 interface Receiving {
   readonly volume: Volume
+  readonly source: SourceVolume
   readonly command: OpenCommand
   readonly sinceMs: number
   readonly way: Way
@@ -71,7 +72,13 @@ export class Transfer {
     const pauseMs = await this.#withReceivers(group, false, (receivers) =>
       commands.during(
         group[0].nodeId,
-        { kind: 'hold', volumes: group.map(sourceOf), maxPauseMs, holders: holders.slice(0, MAX_HOLDERS), history },
+        {
+          kind: 'hold',
+          volumes: receivers.map(({ source }) => source),
+          maxPauseMs,
+          holders: holders.slice(0, MAX_HOLDERS),
+          history,
+        },
         signal,
         async (hold) => {
           await hold.expect('held')
@@ -107,14 +114,16 @@ export class Transfer {
         { kind: 'receive', volume: sourceOf(volume), keep, isLive, pauses, ...linkOf(way) },
         linked,
         async (command) => {
-          const sinceMs = Number((await command.expect('ready')).sinceMs)
-          return this.#withReceivers(rest, isLive, (others) => work([{ volume, command, sinceMs, way }, ...others]))
+          const { sinceMs, copied } = await command.expect('ready')
+          const source = { ...sourceOf(volume), ...reachedBy(volume, copied) }
+          const receiving = { volume, source, command, sinceMs: Number(sinceMs), way }
+          return this.#withReceivers(rest, isLive, (others) => work([receiving, ...others]))
         },
       ),
     )
   }
 
-  #send({ volume, command: receiver, sinceMs, way }: Receiving, onSent: () => void): Promise<void> {
+  #send({ volume, source, command: receiver, sinceMs, way }: Receiving, onSent: () => void): Promise<void> {
     const { commands, onProgress, clock, signal } = this.#options
     const startMs = clock.nowMs()
     const show = ({ bytes, percent }: Progress): void =>
@@ -126,11 +135,15 @@ export class Transfer {
       })
     return commands.during(
       volume.nodeId,
-      { kind: 'send', volume: sourceOf(volume), sinceMs, isMove: volume.move !== undefined, ...linkOf(way) },
+      { kind: 'send', volume: source, sinceMs, isMove: volume.move !== undefined, ...linkOf(way) },
       signal,
       async (sender) => {
         const changes = await sender.expect('changes')
-        this.#lineages.set(volume.id, parseLineage(changes.lineage))
+        const lineage = parseLineage(changes.lineage)
+        // An older swarmd sends whatever it has. The copy's state is one more than the state that it found.
+        if (lineage && source.reached && isOlder({ ...lineage, state: lineage.state - 1 }, source.reached))
+          throw new CodedError('VOLUME_MISSING', `the volume ${source.name} has older data than the cluster knows`)
+        this.#lineages.set(volume.id, lineage)
         receiver.tunnel.sendNote(changes)
         if (way.link === undefined) relay(sender.tunnel, receiver.tunnel)
         const received = receiver.expect('done', show)
@@ -155,6 +168,18 @@ function relay(sender: Tunnel, receiver: Tunnel): void {
 
 function linkOf({ link }: Way): { readonly link?: string } {
   return link === undefined ? {} : { link }
+}
+
+/**
+ * The least that the volume's node must have. Its disk may have been reset since its last survey. The receiver's copies count too, because
+ * the record may not know the last one, after a change of leader or a restore.
+ */
+function reachedBy(volume: Volume, copied: unknown): Pick<SourceVolume, 'reached'> {
+  const known = lineageOf(volume)
+  if (!known) return {}
+  const copies = (Array.isArray(copied) ? copied : []).flatMap((one) => parseLineage(one) ?? [])
+  const { branch, state, past } = copies.reduce((latest, one) => (isReverted(latest, one) ? one : latest), known)
+  return { reached: { branch, state, past } }
 }
 
 function sourceOf({ id, spec, stamp }: Volume): SourceVolume {

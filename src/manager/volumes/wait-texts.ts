@@ -50,7 +50,7 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
     awaits === 'copies'
       ? `waiting for ${what}, which ${withoutNodeText(volume)}`
       : presence === 'missing'
-        ? `waiting for ${what}, which was removed from node ${node}${isReplaced ? ' and replaced by other or older data' : ''}`
+        ? `waiting for ${what}, which ${isReplaced ? `has a damaged file swarmd-lineage on node ${node}, or was replaced by other or older data` : `was removed from node ${node}`}`
         : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
   return [cause, ...remediesFor(view, volume, nowMs)].join('; ')
 }

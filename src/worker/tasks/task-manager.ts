@@ -47,7 +47,7 @@ export interface TaskManagerOptions {
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
   /** tells when a task's connections are idle; undefined if the node has no data plane, so that tasks stop without draining */
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
-  readonly volumes?: Pick<NodeVolumes, 'has' | 'beginWriting'> | undefined
+  readonly volumes?: Pick<NodeVolumes, 'absence' | 'beginWriting'> | undefined
   /** tells how recently a leader has answered; undefined: all tasks may run without a leader */
   readonly contact?: Pick<LeaderContact, 'within'>
   /** Called when a container has ended or a task was removed. */
@@ -601,7 +601,8 @@ export class TaskManager implements ContainerWatcher {
     switch (step.kind) {
       case 'prepare': {
         for (const volume of entry.task?.requiredVolumes ?? []) {
-          if (volumes && !(await volumes.has(volume))) throw taskFailed(volumeGone(volume.name).message)
+          const absence = await volumes?.absence(volume)
+          if (absence) throw taskFailed(volumeGone(volume.name, absence).message)
         }
         const complete = entry.task && resolve(entry.task)
         return complete ? executor.prepare(complete, signal) : 'absent'

@@ -74,7 +74,8 @@ export class CopyStore {
     try {
       const digests = new CopyDigests(this.#random)
       if (pauses && sinceMs > 0) await digests.anticipate(files, sinceMs, signal)
-      const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs)
+      const copied = [...(await this.#lineages(volume.id)).values()].filter((one) => one !== undefined)
+      const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs, copied)
       if (paths) await markOutdated(files, paths)
       const options = { comparesAll: !paths, isLive, onProgress }
       const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined

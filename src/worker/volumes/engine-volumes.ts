@@ -25,7 +25,7 @@ import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
-import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
+import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { PauseReaders } from './pause-readers.ts'
 import { runProgram } from './program.ts'
@@ -111,8 +111,8 @@ export class EngineVolumes implements NodeVolumes {
     }
   }
 
-  has(volume: RequiredVolume): Promise<boolean> {
-    return this.#catalog.has(volume)
+  absence(volume: RequiredVolume): Promise<Absence | undefined> {
+    return this.#catalog.absence(volume)
   }
 
   async beginWriting(task: Task): Promise<void> {

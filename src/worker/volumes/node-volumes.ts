@@ -13,7 +13,8 @@ import { CodedError } from '../../lib/errors.ts'
 /** What the receiving node of a transfer uses to talk to the sending node. */
 export interface Sender {
   readonly bytes: Duplex
-  changesSince(sinceMs: number): Promise<Changes>
+  /** @param copied the lineages of the receiver's complete copies of the volume */
+  changesSince(sinceMs: number, copied: readonly Lineage[]): Promise<Changes>
   onProgress(progress: Progress): void
 }
 
@@ -26,7 +27,8 @@ export interface Receiver {
 export interface NodeVolumes {
   /** Why the node cannot send or receive volumes; empty if it can. */
   problem(): Promise<string>
-  has(volume: RequiredVolume): Promise<boolean>
+  /** Why the node does not have the volume's data; undefined if it has. */
+  absence(volume: RequiredVolume): Promise<Absence | undefined>
   /** Records in the lineage of each of the task's volumes that the task is about to write to it. */
   beginWriting(task: Task): Promise<void>
   list(command: Command<'list'>): Promise<Inventory>
@@ -42,8 +44,18 @@ export interface NodeVolumes {
   drop(command: Command<'drop'>): Promise<void>
 }
 
-export function volumeGone(name: string): CodedError {
-  return new CodedError('VOLUME_MISSING', `the volume ${name} was removed from this node`)
+export type Absence = keyof typeof ABSENCES
+
+/** A damaged stamp or lineage is made anew, so the volume then looks like other or older data. */
+const ABSENCES = {
+  removed: 'was removed from this node',
+  directory: 'has lost its folder _data on this node',
+  other: 'was replaced by another one on this node, or has lost its file swarmd-stamp',
+  older: 'has older data on this node than the cluster knows, or its file swarmd-lineage was damaged',
+} as const
+
+export function volumeGone(name: string, absence: Absence): CodedError {
+  return new CodedError('VOLUME_MISSING', `the volume ${name} ${ABSENCES[absence]}`)
 }
 
 /** The lineage of the volume that an `install` command creates from a copy. */
@@ -86,7 +98,7 @@ export function applyVolumeCommand(
     case 'receive': {
       const sender: Sender = {
         bytes,
-        changesSince: async (sinceMs) => (await ask({ kind: 'ready', sinceMs })) as Changes,
+        changesSince: async (sinceMs, copied) => (await ask({ kind: 'ready', sinceMs, copied })) as Changes,
         onProgress: (progress) => tunnel.sendNote({ kind: 'progress', ...progress }),
       }
       return volumes.receive(command, sender, signal)

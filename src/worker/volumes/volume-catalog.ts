@@ -9,7 +9,7 @@ import { storageOf } from '../../api/data-mounts.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { Command, FoundVolume } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { chosen, isReverted, type Lineage } from '../../api/volumes/lineage.ts'
+import { chosen, isOlder, type Lineage } from '../../api/volumes/lineage.ts'
 import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
@@ -17,7 +17,7 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { isEngineError, unlessGone } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { isEmpty, moveTree, syncDisk } from './directories.ts'
-import { volumeGone } from './node-volumes.ts'
+import { type Absence, volumeGone } from './node-volumes.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
 
@@ -63,6 +63,7 @@ export class VolumeCatalog {
     const { Volumes }: { Volumes: readonly EngineVolume[] | null } = await this.#engine.docker(signal).listVolumes()
     const found: CatalogVolume[] = []
     for (const listed of (Volumes ?? []).filter(({ Name }) => !ANONYMOUS.test(Name))) {
+      if (lacksDirectory(listed)) continue
       const volume = listed.Labels?.[KEPT_LABEL] === undefined ? listed : await this.#protect(listed)
       const directory = isReadable(volume) ? volume.Mountpoint : ''
       const lineage = directory ? await this.#marks.read(marked(volume)) : undefined
@@ -79,11 +80,9 @@ export class VolumeCatalog {
     return found
   }
 
-  async has(wanted: RequiredVolume): Promise<boolean> {
-    const volume = await this.#matching(wanted)
-    if (!volume || !wanted.reached || !isReadable(volume)) return volume !== undefined
-    const lineage = await this.#marks.read(marked(volume))
-    return !(lineage && isReverted(lineage, wanted.reached))
+  async absence(wanted: RequiredVolume): Promise<Absence | undefined> {
+    const found = await this.#lookUp(wanted)
+    return typeof found === 'string' ? found : undefined
   }
 
   /** Changes the lineage of a volume, if it is a plain directory. */
@@ -94,14 +93,12 @@ export class VolumeCatalog {
 
   /** @throws {CodedError} VOLUME_MISSING; CONFLICT if the volume is no plain directory */
   async directoryOf(wanted: RequiredVolume): Promise<string> {
-    const volume = await this.#matching(wanted)
-    if (!volume) throw volumeGone(wanted.name)
-    return plain(volume).Mountpoint
+    return plain(await this.#require(wanted)).Mountpoint
   }
 
   async rename(wanted: RequiredVolume, keepAs: string): Promise<void> {
-    const volume = await this.#matching(wanted)
-    if (volume) await this.#vacate(volume, keepAs)
+    const volume = await this.#find(wanted.name)
+    if (volume && (await this.#hasStamp(volume, wanted.stamp))) await this.#vacate(volume, keepAs)
   }
 
   /**
@@ -127,8 +124,7 @@ export class VolumeCatalog {
 
   /** @throws {CodedError} VOLUME_MISSING; CONFLICT */
   async choose({ volume: wanted, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
-    const volume = await this.#matching(wanted)
-    if (!volume) throw volumeGone(wanted.name)
+    const volume = await this.#require(wanted)
     const { Name, Mountpoint } = plain(volume)
     const branch = this.#options.random.id()
     const choice = (parent: Lineage, stamp: string): Lineage => ({
@@ -197,10 +193,24 @@ export class VolumeCatalog {
     return formatTime(this.#options.clock.wallMs())
   }
 
-  async #matching({ name, stamp }: RequiredVolume): Promise<EngineVolume | undefined> {
+  async #require(wanted: RequiredVolume): Promise<EngineVolume> {
+    const found = await this.#lookUp(wanted)
+    if (typeof found === 'string') throw volumeGone(wanted.name, found)
+    return found
+  }
+
+  async #lookUp({ name, stamp, reached }: RequiredVolume): Promise<EngineVolume | Absence> {
     const volume = await this.#find(name)
-    if (!volume || !isReadable(volume)) return volume
-    return stampsMatch(stamp, (await this.#marks.stampOf(volume.Mountpoint)) || 'none') ? volume : undefined
+    if (!volume) return 'removed'
+    if (lacksDirectory(volume)) return 'directory'
+    if (!(await this.#hasStamp(volume, stamp))) return 'other'
+    if (!reached || !isReadable(volume)) return volume
+    const lineage = await this.#marks.read(marked(volume))
+    return lineage && isOlder(lineage, reached) ? 'older' : volume
+  }
+
+  async #hasStamp(volume: EngineVolume, stamp: string): Promise<boolean> {
+    return !isReadable(volume) || stampsMatch(stamp, (await this.#marks.stampOf(volume.Mountpoint)) || 'none')
   }
 
   #find(name: string): Promise<EngineVolume | undefined> {
@@ -244,6 +254,11 @@ function isProtected({ Name, Labels, Options }: EngineVolume): boolean {
 
 function isReadable(volume: EngineVolume): boolean {
   return storageIn(volume) === 'plain' && existsSync(dirname(volume.Mountpoint))
+}
+
+/** Whether the engine lists a volume whose data is gone. Its stamp and lineage stay, so that it counts again if the directory returns. */
+function lacksDirectory(volume: EngineVolume): boolean {
+  return isReadable(volume) && !existsSync(volume.Mountpoint)
 }
 
 function plain(volume: EngineVolume): EngineVolume {

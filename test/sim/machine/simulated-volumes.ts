@@ -14,7 +14,7 @@ import {
   covers,
   firstLineage,
   granted,
-  isReverted,
+  isOlder,
   type Lineage,
   reusableGenerations,
 } from '../../../src/api/volumes/lineage.ts'
@@ -23,6 +23,7 @@ import { CodedError } from '../../../src/lib/errors.ts'
 import type { Random } from '../../../src/lib/random.ts'
 import { type Clock, formatTime, sleep } from '../../../src/lib/time/clock.ts'
 import {
+  type Absence,
   lineageAfter,
   type NodeVolumes,
   type Receiver,
@@ -135,11 +136,11 @@ export class SimulatedVolumes implements NodeVolumes {
     return ''
   }
 
-  async has({ name, stamp, reached }: RequiredVolume): Promise<boolean> {
+  async absence({ name, stamp, reached }: RequiredVolume): Promise<Absence | undefined> {
     const [found, lineage] = [this.volumes.get(name), this.#update(name)]
-    return (
-      found !== undefined && stampsMatch(found.stamp, stamp) && !(lineage && reached && isReverted(lineage, reached))
-    )
+    if (!found) return 'removed'
+    if (!stampsMatch(found.stamp, stamp)) return 'other'
+    return lineage && reached && isOlder(lineage, reached) ? 'older' : undefined
   }
 
   async beginWriting(task: Task): Promise<void> {
@@ -173,6 +174,7 @@ export class SimulatedVolumes implements NodeVolumes {
     whileHeld: () => Promise<unknown>,
   ): Promise<number> {
     const names = volumes.map(({ name }) => name)
+    for (const volume of volumes) await this.#require(volume)
     if (maxPauseMs === 0) for (const name of names) this.#requireUnwritten(name)
     for (const name of names) this.#capture(name, { name, holders, history, stillAt: this.#now() })
     if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0)) {
@@ -202,7 +204,7 @@ export class SimulatedVolumes implements NodeVolumes {
     const onRead = this.#readers.get(volume.name)?.begin(volume.id)
     onChanges({ paths: undefined, untilMs: this.#clock.wallMs(), lineage })
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS, signal)
-    if (!(await this.has(volume))) throw volumeGone(volume.name)
+    await this.#require(volume)
     signal.throwIfAborted()
     const read = JSON.stringify(this.volumes.get(volume.name)?.writes)
     if (![...this.#holds].flat().includes(volume.name))
@@ -222,7 +224,8 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const generation of reusable) copies.delete(generation)
     const torn = { writes: [{ id: 'torn', name: volume.name, wallMs: 0 }], takenAt: '', lineage: undefined }
     this.#copies.set(volume.id, copies.set('incoming', torn))
-    const { untilMs, lineage } = await sender.changesSince(0)
+    const copied = [...this.#whole(volume.id).values()].flatMap((copy) => (this.isOld ? [] : (copy.lineage ?? [])))
+    const { untilMs, lineage } = await sender.changesSince(0, copied)
     let text = ''
     for await (const chunk of sender.bytes.iterator({ destroyOnReturn: false })) text += String(chunk)
     signal.throwIfAborted()
@@ -258,7 +261,7 @@ export class SimulatedVolumes implements NodeVolumes {
 
   async choose({ volume, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
     if (this.isOld) throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order')
-    if (!(await this.has(volume))) throw volumeGone(volume.name)
+    await this.#require(volume)
     const [stored, branch] = [this.volumes.get(volume.name)!, this.#random.id()]
     const stamp = volume.name === name ? stored.stamp : branch
     const lineage = {
@@ -272,7 +275,7 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async rename({ volume, keepAs }: Command<'rename'>): Promise<void> {
-    if (await this.has(volume)) this.#vacate(volume.name, keepAs)
+    if (!(await this.absence(volume))) this.#vacate(volume.name, keepAs)
   }
 
   async remove({ name }: Command<'remove'>): Promise<void> {
@@ -286,6 +289,11 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const [generation, { lineage }] of this.#whole(id))
       if (covers(coveredBy, lineage)) this.#copies.get(id)?.delete(generation)
     if (this.#whole(id).size === 0) this.#copies.delete(id)
+  }
+
+  async #require(volume: RequiredVolume): Promise<void> {
+    const absence = await this.absence(volume)
+    if (absence) throw volumeGone(volume.name, absence)
   }
 
   #whole(id: string): ReadonlyMap<number, Copy> {

@@ -3,11 +3,18 @@
 
 import { dataMounts } from '../../../api/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../../api/volumes/commands.ts'
+import {
+  type FoundCopies,
+  type FoundVolume,
+  type Inventory,
+  KEPT_COPY_SUFFIX,
+  keptName,
+} from '../../../api/volumes/commands.ts'
 import type { VolumePruneJson } from '../../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import { contains, covers, type Lineage } from '../../../api/volumes/lineage.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
 import type { Links } from '../../links/links.ts'
 import type { NodeCommands } from '../../links/node-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
@@ -135,7 +142,19 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
     }),
   }
   if (refusals[state]) throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: ${refusals[state]}`)
+  if (state === 'missing') await clearRemains(context, volume)
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
+}
+
+/**
+ * The engine still lists a volume whose directory is gone, and can start no container on it. A `rename` removes it, and deletes no data
+ * even if the directory has just returned. A node that fails does not keep the user from giving the volume up.
+ */
+async function clearRemains({ view, commands, clock, signal }: MaintenanceContext, volume: Volume): Promise<void> {
+  const { nodeId, spec, stamp, isReplaced } = volume
+  if (isReplaced || stamp === '' || view.get('node', nodeId)?.status.state !== 'ready') return
+  const keepAs = keptName(spec.Name, 'lost', formatTime(clock.wallMs()))
+  await commands.call(nodeId, { kind: 'rename', volume: { name: spec.Name, stamp }, keepAs }, signal).catch(() => {})
 }
 
 /**

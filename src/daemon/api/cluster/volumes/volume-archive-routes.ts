@@ -29,7 +29,7 @@ type Server = ServerContext<StreamAccess & VolumeAccess>
 interface ArchiveOptions {
   readonly Stamp?: string
   readonly Labels?: Labels
-  /** JSON: the lineage of the volume that the archive replaces */
+  /** JSON: the lineage of the volume that the archive replaces, or the one that a backup must at least have */
   readonly Lineage?: string
   readonly Hook?: string
   readonly MaxPauseMs?: number
@@ -72,11 +72,14 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
 
 function backupPlace(view: StoreView, input: string): Place {
   const volume = findVolume(view, input)
+  if (volume.presence === 'missing')
+    throw new CodedError('VOLUME_MISSING', `the volume ${volume.spec.Name} is missing on its node`)
   const { hook, maxPauseMs } = settingsOf(view, [volume])
+  const Lineage = JSON.stringify(lineageOf(volume) ?? null)
   return {
     nodeId: volume.nodeId,
     name: volume.spec.Name,
-    options: { Stamp: volume.stamp, Hook: hook, MaxPauseMs: Math.ceil(maxPauseMs) },
+    options: { Stamp: volume.stamp, Lineage, Hook: hook, MaxPauseMs: Math.ceil(maxPauseMs) },
   }
 }
 
@@ -130,11 +133,12 @@ function optionsOf(call: Call): ArchiveOptions {
 
 async function backUp(server: Server, call: Call): Promise<void> {
   const { response, signal } = call
-  const { Stamp: stamp = '', Hook: hook = '', MaxPauseMs: maxPauseMs = 0 } = optionsOf(call)
+  const { Stamp: stamp = '', Hook: hook = '', MaxPauseMs: maxPauseMs = 0, Lineage } = optionsOf(call)
+  const reached = parseLineage(parseJson(Lineage ?? 'null'))
   response.setHeader('Content-Type', 'application/x-tar')
   await server.cluster
     .nodeVolumes()
-    .backUp({ name: checkedName(call.id), stamp }, { hook, maxPauseMs }, response, signal)
+    .backUp({ name: checkedName(call.id), stamp, ...(reached && { reached }) }, { hook, maxPauseMs }, response, signal)
   response.end()
 }
 
