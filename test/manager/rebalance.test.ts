@@ -23,6 +23,7 @@ import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { Balance } from '../../src/manager/rebalance/rebalance-moves.ts'
 import type { ServiceMoves } from '../../src/manager/rebalance/rebalance-plan.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
@@ -94,6 +95,22 @@ async function crowded(replicas: number, over: ServiceSpec = {}, image = 'ok', s
 }
 
 // ---- which moves ----
+
+t.test('no task moves to a node with more broken tunnels, and such a node hides no better target', async (t) => {
+  const cluster = await crowded(6)
+  const cut = (id: string, peers: readonly string[]) =>
+    cluster.changeNode(id, () => ({
+      dataPath: { ...QUIET_REPORT, brokenPaths: peers.map((nodeId) => ({ nodeId, mtu: 0, encrypted: false })) },
+    }))
+  const targets = async () => (await rebalance(cluster, { DryRun: true })).Moves.map(({ To }) => To.ID)
+  await cut('n3', ['n1', 'n2'])
+  t.same(await targets(), [])
+  await cluster.addNode('n4')
+  t.same(await targets(), ['n4', 'n4'])
+  await cut('n3', [])
+  t.same((await targets()).sort(), ['n3', 'n4'])
+  await cluster.stop()
+})
 
 t.test(
   'a plan moves tasks from the fullest to the emptiest nodes until they differ by one, and changes nothing',

@@ -1,6 +1,7 @@
 // Chooses the moves that spread a service's tasks as the scheduler would place them now: evenly over the values of the placement
 // preferences, then by the number of the service's tasks on each node, then by the number of all tasks on each node. A move is useful only
-// if the task's node has at least two tasks more than the target node; otherwise the result would be just as uneven. Pure.
+// if the task's node has at least two tasks more than the target node; otherwise the result would be just as uneven. No task moves
+// to a node with more broken tunnels than its own, because fewer clients would reach it there. Pure.
 
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
@@ -40,7 +41,7 @@ interface Place {
   branches: readonly Branch[]
   /** of the nodes with a movable task, the node with the most tasks */
   source: Load | undefined
-  /** of the nodes that can take a task, the node with the fewest tasks */
+  /** of the nodes that can take a task, the node with the fewest broken tunnels, and then with the fewest tasks */
   target: Load | undefined
 }
 
@@ -51,6 +52,7 @@ interface Branch {
 
 interface Load {
   readonly info: NodeInfo
+  readonly cutPeers: number
   readonly ofService: number
   readonly ofAll: number
 }
@@ -82,7 +84,7 @@ export class Balance {
     for (const { source, branches: from, values: fromValues } of places) {
       if (!source) continue
       for (const { target, branches: to, values: toValues } of places) {
-        if (!target || target.info === source.info) continue
+        if (!target || target.info === source.info || target.cutPeers > source.cutPeers) continue
         const labels = spreadLabels(first)
         const levels = labels.map((label, at) =>
           gain(from[at]!.key === to[at]!.key, from[at]!.tasks, to[at]!.tasks, (x, y) => {
@@ -160,7 +162,7 @@ export class Balance {
       const isSource = hasTask(info.node.id) && isReadyAndActive(info.node)
       if (isSource && (!place.source || isFuller(load, place.source))) place.source = load
       if (onto.length > 0 && !onto.includes(info.node.id)) continue
-      if (place.target && !isFuller(place.target, load)) continue
+      if (place.target && !isBetterTarget(load, place.target)) continue
       if (info.recentFailures(first.serviceId, first.specVersion, nowMs) >= MAX_FAILURES) continue
       if (passes(filters, info)) place.target = load
     }
@@ -170,7 +172,7 @@ export class Balance {
   #load(info: NodeInfo, serviceId: string): Load {
     const leaving = this.#leaving.get(info.node.id) ?? []
     const ofService = info.activeOf(serviceId) - leaving.filter((task) => task.serviceId === serviceId).length
-    return { info, ofService, ofAll: info.active - leaving.length }
+    return { info, cutPeers: info.cutPeers, ofService, ofAll: info.active - leaving.length }
   }
 }
 
@@ -199,6 +201,10 @@ function compareGains(a: readonly Gain[], b: readonly Gain[]): number {
 
 function isFuller(a: Load, b: Load): boolean {
   return a.ofService === b.ofService ? a.ofAll > b.ofAll : a.ofService > b.ofService
+}
+
+function isBetterTarget(a: Load, b: Load): boolean {
+  return a.cutPeers === b.cutPeers ? isFuller(b, a) : a.cutPeers < b.cutPeers
 }
 
 function hostnameOf({ node }: NodeInfo): string {
