@@ -5,6 +5,7 @@ import type { WhyJson } from '../../src/api/why.ts'
 import { needsMap, why } from '../../src/manager/control/why/why.ts'
 import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
@@ -214,5 +215,30 @@ t.test('subjects are found by ids, prefixes, slots and hosts; ambiguous and unkn
   t.throws(() => of('nope'), { code: 'NO_SUCH_OBJECT', message: 'task, service or node nope not found' })
   t.throws(() => of('agent', 'node'), { code: 'NO_SUCH_OBJECT' })
   t.throws(() => of(''), { code: 'NO_SUCH_OBJECT' })
+  await cluster.stop()
+})
+
+t.test('both ends of a broken tunnel name it', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 4 })
+  const brokenPaths = ['n1', 'n2'].map((nodeId) => ({ nodeId, mtu: 0, encrypted: false }))
+  await cluster.changeNode('n3', () => ({ dataPath: { ...QUIET_REPORT, brokenPaths } }))
+  const tunnel = 'the tunnel between node n3 and n1, n2 does not work: no packet passes on UDP 4789'
+  t.same(ask(cluster, 'n3').Because, [tunnel, 'nodes with fewer broken tunnels get new tasks before it'])
+  t.same(ask(cluster, 'n1').Because, [tunnel])
+  t.same(ask(cluster, 'n4').Because, [])
+  await cluster.stop()
+})
+
+t.test('a rollback by hand is not called an update', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 2 })
+  await cluster.create('web', replicatedSpec(1))
+  await cluster.untilRunning('web', 1)
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.untilUpdate('web', 'completed')
+  await cluster.rollBack('web')
+  await cluster.untilUpdate('web', 'rollback_completed')
+  const history = told(ask(cluster, 'web', 30))
+  t.match(history, /updater: : rollback started: the previous spec was restored/)
+  t.notMatch(history, /update started/)
   await cluster.stop()
 })

@@ -15,6 +15,7 @@ import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { refusalOf } from '../../placement/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../../placement/node-info.ts'
 import { memoryShortage } from '../../problems/node-faults.ts'
+import { pathProblems } from '../../problems/paths.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { hasEnded, isRunning } from '../../tasks/slots.ts'
@@ -38,6 +39,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
       ...[memoryShortage(view, node, nowMs) ?? []].flat().map(({ Cause }) => `it is out of memory: ${Cause}`),
       ...(node.description.BackupProblem ? [noBackup(node.description.BackupProblem)] : []),
       ...(node.dataPath?.problems ?? []).map(({ message }) => message),
+      ...brokenTunnels(view, info, nowMs),
       ...volumes(view, node),
       ...waitingFor(view, info),
       ...failurePenalties(view, info, tasks, nowMs),
@@ -77,6 +79,16 @@ function availability(node: Node, tasks: readonly Task[]): readonly string[] {
     )
   }
   return lines
+}
+
+/** The broken tunnels that end at this node, also those that `status` lists under the node at their other end. */
+function brokenTunnels(view: StoreView, { node, cutPeers }: NodeInfo, nowMs: number): readonly string[] {
+  const lines = pathProblems(view, nowMs)
+    .filter(({ Kind, Object: { ID }, Peers = [] }) => Kind === 'path-broken' && [ID, ...Peers].includes(node.id))
+    .map(({ Summary, Cause }) => `${Summary}: ${Cause}`)
+  return lines.length > 0 && cutPeers > 0
+    ? [...lines, 'nodes with fewer broken tunnels get new tasks before it']
+    : lines
 }
 
 function volumes(view: StoreView, { id, description: { VolumeProblem } }: Node): readonly string[] {

@@ -107,11 +107,13 @@ function actionText(action: 'pause' | 'continue' | 'rollback'): string {
 export function updateEvents({ updateStatus, previousSpec, meta, problem }: Service): readonly WhyEventJson[] {
   const event = (Time: string, By: string, What: string): WhyEventJson => ({ Time, By, Task: '', TaskID: '', What })
   const { StartedAt = '', CompletedAt = '', State = '', Message = '' } = updateStatus ?? {}
+  // An automatic rollback leaves no previous spec, and keeps the start time of the update that it undoes.
+  const started = State.startsWith('rollback')
+    ? 'rollback started: the previous spec was restored'
+    : 'update started: the spec was changed'
   return [
     event(meta.createdAt, 'user', 'service created'),
-    ...(updateStatus
-      ? [event(StartedAt, 'updater', previousSpec ? 'update started: the spec was changed' : 'update begun')]
-      : []),
+    ...(updateStatus ? [event(StartedAt, 'updater', previousSpec ? started : 'update begun')] : []),
     ...(CompletedAt ? [event(CompletedAt, 'updater', Message || State.replace('_', ' '))] : []),
     ...(problem ? [event(problem.since, problem.source, `${problem.code}: ${problem.message}`)] : []),
   ]
