@@ -139,3 +139,14 @@ t.test('a worker that finds neither its engine nor a container stays silent, so 
   t.equal(m1.heardOf('hello').length, 1)
   await next.stop()
 })
+
+t.test('a connection that breaks is reported in plain words', async (t) => {
+  const { clock, engine, m1, stop } = await worker(SERVER)
+  engine.goDown({ error: Object.assign(new Error('aborted'), { code: 'ECONNRESET' }) })
+  await clock.advance(LONG_MS)
+  t.equal(
+    m1.heardOf('describe').at(-1)?.description.EngineProblem,
+    'the connection to it broke, and it has not come back: it has probably crashed or was killed',
+  )
+  await stop()
+})

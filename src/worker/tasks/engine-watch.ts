@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type EngineOutage, OUTAGE_MS } from '../../api/engine-outage.ts'
 import { isToRun, type NodeDescription } from '../../api/spec.ts'
 import { unlessAborted, untilAborted } from '../../lib/async/scope.ts'
-import { errorMessage } from '../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'
 import type { EngineLoss, Executor, ObservedContainer } from '../executor.ts'
@@ -104,8 +104,8 @@ export class EngineWatch {
     this.#isListed = false
     // Nothing is reported before the engine's first description, because the node has no session until then.
     if (this.#lost || !this.#last) return
-    const reason = errorMessage(error)
-    this.#options.log.warn({ err: reason, ...loss }, 'the Docker Engine does not answer')
+    const reason = reasonOf(error)
+    this.#options.log.warn({ err: errorMessage(error), ...loss }, 'the Docker Engine does not answer')
     this.#lost = { ...loss, reason, sinceMs: this.#options.clock.nowMs() }
     this.#look()
   }
@@ -127,7 +127,7 @@ export class EngineWatch {
       const answer = await this.#within(FIRST_ANSWER_MS, asked)
       return answer ?? this.#startWithoutEngine(SILENT, FIRST_ANSWER_MS) ?? (await asked)
     } catch (error) {
-      const stored = this.#startWithoutEngine(errorMessage(error), 0)
+      const stored = this.#startWithoutEngine(reasonOf(error), 0)
       if (!stored) throw error
       return stored
     }
@@ -171,7 +171,7 @@ export class EngineWatch {
       this.#last = await ask()
       this.#unanswered = undefined
     } catch (error) {
-      this.#unanswered &&= { ...this.#unanswered, reason: errorMessage(error) }
+      this.#unanswered &&= { ...this.#unanswered, reason: reasonOf(error) }
     } finally {
       this.#asking = undefined
     }
@@ -227,6 +227,13 @@ export class EngineWatch {
     this.#store()
     this.#options.onChange()
   }
+}
+
+/** The reason of an outage for users. Node.js describes a stream that breaks only with a word such as "aborted". */
+function reasonOf(error: unknown): string {
+  return ['ECONNRESET', 'EPIPE', 'ERR_STREAM_PREMATURE_CLOSE'].includes(errorCode(error) ?? '')
+    ? 'the connection to it broke, and it has not come back: it has probably crashed or was killed'
+    : errorMessage(error)
 }
 
 /** Reconstructs the container of a running task from the task's status. */

@@ -107,12 +107,12 @@ export class SimulatedEngine {
   }
 
   /** Stops the engine. Without live-restore, its containers stop too. */
-  goDown(options: { readonly liveRestore?: boolean } = {}): void {
+  goDown(options: { readonly liveRestore?: boolean; readonly error?: Error } = {}): void {
     this.#up = false
     this.#hasLiveRestore = options.liveRestore === true
     this.thaw()
     for (const { watcher, end } of this.#watchers) {
-      watcher.onLost(engineDown(), this.loss)
+      watcher.onLost(options.error ?? engineDown(), this.loss)
       end()
     }
     if (!options.liveRestore) for (const hooks of this.#hooks.values()) hooks.kill()
