@@ -127,6 +127,7 @@ t.test('an unreachable manager is critical when the quorum is at its edge', asyn
     'a follower',
   )
   t.match(problemsOf(c, { hasLeader: false }), { length: 1, 0: { Kind: 'no-leader', Cause: /needs 3 of .* n1, n2/ } })
+  t.match(problemsOf(c, { hasLeader: false }), [{ Advice: /gone for good.*swarm init --force-new-cluster/ }])
 })
 
 t.test('a node whose address has another family than most is named', async (t) => {

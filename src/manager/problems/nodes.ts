@@ -25,7 +25,8 @@ export function noLeader(view: StoreView): ProblemJson {
     Severity: 'critical',
     Summary: 'the cluster has no leader: containers keep running, but nothing is changed or replaced',
     Cause: `a leader needs ${quorumOf(managers.length)} of the managers ${names.join(', ')}, and this manager reaches none`,
-    Advice: 'Start the missing managers, or repair the network between them.',
+    Advice:
+      'Start the missing managers, or repair the network between them. If they are gone for good, run "swarmctl swarm init --force-new-cluster" on the remaining manager that last had contact with the others.',
     Command: '',
     Since: '',
   }
