@@ -4,6 +4,7 @@ import { LIMITS } from '../../api/limits.ts'
 import type { Alert } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { beforeCommand } from '../../lib/text/before-command.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { type LastingProblem, type ProblemWatch, SETTLE_MS } from './problem-watch.ts'
@@ -76,8 +77,8 @@ function newAlert({ id, problem, forMs }: LastingProblem, known: Alert | undefin
 const ELLIPSIS_BYTES = 3
 
 export function clipped(text: string, maxBytes: number): string {
-  const line = printable(text.slice(0, maxBytes + 1))
+  const line = printable(text)
   if (Buffer.byteLength(line) <= maxBytes) return line
   const { read } = new TextEncoder().encodeInto(line, new Uint8Array(maxBytes - ELLIPSIS_BYTES))
-  return `${line.slice(0, read)}…`
+  return `${beforeCommand(line, read)}…`
 }

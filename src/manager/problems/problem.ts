@@ -5,6 +5,7 @@ import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
+import { beforeCommand } from '../../lib/text/before-command.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs, isFromTheFuture } from '../loop/waits.ts'
@@ -36,7 +37,8 @@ export const VIEWER: Rights = { role: 'viewer' }
 
 /** How long the list shows an incident that the cluster has already repaired, such as an update that it has rolled back. */
 const NOTICE_MS = 3_600_000
-const MAX_CAUSE_LENGTH = 400
+/** Long enough for the cluster's own texts, of which the longest lists a command for each choice between diverged volumes. */
+const MAX_CAUSE_LENGTH = 4_000
 
 /**
  * Makes the finding a problem of the service. A service has at most one problem, so the key stays the same when the kind of problem
@@ -88,5 +90,7 @@ export function command(...words: readonly string[]): string {
 /** Collapses and truncates a text, because errors of engines and registries may have many lines. */
 export function oneLine(text: string): string {
   const line = text.replace(/\s+/g, ' ').trim()
-  return line.length > MAX_CAUSE_LENGTH ? `${[...line].slice(0, MAX_CAUSE_LENGTH - 1).join('')}…` : line
+  if (line.length <= MAX_CAUSE_LENGTH) return line
+  const fitting = [...line].slice(0, MAX_CAUSE_LENGTH - 1).join('')
+  return `${beforeCommand(line, fitting.length)}…`
 }

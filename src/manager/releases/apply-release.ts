@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Release } from '../../api/objects.ts'
 import type { ReleaseState, ReleaseStep } from '../../api/releases/records.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { beforeCommand } from '../../lib/text/before-command.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
@@ -114,6 +115,6 @@ function shortened(steps: readonly ReleaseStep[]): readonly ReleaseStep[] {
   const reasons = steps.filter(({ reason }) => reason !== undefined).length
   const limit = Math.min(REASON_CHARACTERS.each, Math.floor(REASON_CHARACTERS.all / reasons))
   return steps.map((step) =>
-    step.reason && step.reason.length > limit ? { ...step, reason: `${step.reason.slice(0, limit - 1)}…` } : step,
+    step.reason && step.reason.length > limit ? { ...step, reason: `${beforeCommand(step.reason, limit - 1)}…` } : step,
   )
 }
