@@ -3,6 +3,7 @@
 import t, { type Test } from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
+import { clipped } from '../../src/manager/notify/next-alerts.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { listed, listsDuring, problemsOf, requireKnownCommands } from './support/problem-watch.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
@@ -209,6 +210,40 @@ t.test('a paused update turns into a crash loop under one key, and a rollback en
   t.same(listed(c), ['warning crash-loop: web keeps failing in 1 of 3 replicas, and its update is paused'])
   await c.rollBack('web')
   t.same(await listsDuring(c, 30), [''])
+})
+
+t.test('a paused update that leaves no replica advises the rollback, and a paused rollback does not', async (t) => {
+  const c = await started(t, replicatedSpec(1, { TaskTemplate: RESTARTS }))
+  await c.untilRunning('web', 1)
+  await c.setImage('web', 'broken:start=2000')
+  await c.clock.advance(60_000)
+  t.match(problemsOf(c), [
+    {
+      Severity: 'critical',
+      Advice: '`swarmctl service logs --tail 20 web`',
+      Command: 'swarmctl service rollback web',
+    },
+  ])
+  await c.setImage('web', 'broken:start=2001')
+  await c.rollBack('web')
+  await c.clock.advance(120_000)
+  t.match(problemsOf(c), [{ Severity: 'critical', Command: 'swarmctl service logs --tail 20 web' }])
+})
+
+t.test('a cause with many commands is whole, and a cut leaves no part of a command', async (t) => {
+  const c = await started(t, replicatedSpec(1))
+  const causeOf = async (message: string): Promise<string> => {
+    const since = formatTime(c.clock.wallMs() - HOUR_MS)
+    await c.changeService('web', () => ({ problem: { source: 'test', code: 'X', message, since } }))
+    return problemsOf(c)[0]!.Cause
+  }
+  const choices = (count: number): string => Array(count).fill('`swarmctl volume use n2/shop_data` takes it').join('; ')
+  t.equal(await causeOf(choices(20)), choices(20))
+  for (let shift = 1; shift < 45; shift += 7) {
+    const text = `${'x'.repeat(shift)} ${choices(200)}`
+    for (const cut of [await causeOf(text), clipped(text, 300)]) t.match(cut, /^[^`]*(`[^`]+`[^`]*)+…$/)
+  }
+  t.equal(clipped('Lower it: "ip link set LINK mtu 1380" there', 38), 'Lower it: …')
 })
 
 t.test('an update that has rolled itself back is listed for an hour', async (t) => {

@@ -4,9 +4,11 @@ import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { whyTraffic } from '../../src/manager/control/why/why-service.ts'
+import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { AnswerWatch } from '../../src/manager/releases/answer-watch.ts'
 import { errorGate } from '../../src/manager/releases/error-gate.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
@@ -90,6 +92,32 @@ t.test(
     t.same(awaited(shop), [[80], [80]])
   },
 )
+
+t.test('a published port on which no task listens is critical, and the advice is the rollback', async (t) => {
+  const shop = await startShop(t)
+  const { cluster } = shop
+  await shop.deploy(web('v1:listens-80', { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8000 }] } }))
+  const { id } = shop.service('web')
+  await cluster.setImage(id, 'v2:listens-0')
+  await cluster.until(() => problemsOf(cluster).length > 0, 'the first task that does not listen', 60_000)
+  t.match(problemsOf(cluster), [{ Severity: 'warning', Kind: 'service-stuck' }])
+  await cluster.untilUpdate(id, 'completed')
+  t.match(problemsOf(cluster), [
+    {
+      Severity: 'critical',
+      Summary: 'web has no task that listens on its published port',
+      Command: 'swarmctl service rollback web',
+    },
+  ])
+  const facts = { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+  t.same(atOnce(clusterStatus(cluster.store, facts)).Services, { Whole: 0, Total: 1 })
+  await cluster.rollBack(id)
+  await cluster.untilUpdate(id, 'rollback_completed')
+  t.same(problemsOf(cluster), [])
+  await cluster.setImage(id, 'v3:listens-8080')
+  await cluster.untilUpdate(id, 'completed')
+  t.match(problemsOf(cluster), [{ Severity: 'critical' }], 'also if only the first task has waited for the port')
+})
 
 t.test('a change of the readiness label replaces the tasks, because workers read it from them', async (t) => {
   const shop = await startShop(t)

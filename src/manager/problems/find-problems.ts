@@ -48,7 +48,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
       .map((problem) => ({ ...(onsets?.keep(problem, nowMs) ?? problem), Cause: oneLine(problem.Cause) }))
       .sort(byUrgency),
     Nodes: { Ready: nodes.filter(({ status }) => status.state === 'ready').length, Total: nodes.length },
-    Services: { Whole: counts.filter(({ running, desired }) => running >= desired).length, Total: counts.length },
+    Services: { Whole: counts.filter(isWhole).length, Total: counts.length },
     Tasks: {
       Running: counts.reduce((sum, { running }) => sum + running, 0),
       Desired: counts.reduce((sum, { desired }) => sum + desired, 0),
@@ -111,6 +111,10 @@ function problemsOf(
     ...storeSizeProblems(view),
     ...userCertificateProblems(view, nowMs),
   ]
+}
+
+function isWhole({ running, desired, closedPort }: ReplicaCount): boolean {
+  return running >= desired && !closedPort
 }
 
 function runsAsJob({ spec, jobStatus }: Service): boolean {

@@ -1,7 +1,9 @@
 // Sorts the slots of a service into those that run, those that lack a running task, and those that need none.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
 import { dependenciesOf } from '../../api/depends-on.ts'
+import { targetPorts } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { platform } from '../placement/filters.ts'
@@ -21,6 +23,14 @@ export interface ReplicaCount {
   /** slots in which no task serves */
   readonly lacking: readonly EvaluatedSlot[]
   readonly loops: readonly CrashLoop[]
+  readonly closedPort: ClosedPort | undefined
+}
+
+/** A published port on which a task that counts as running does not listen, so that clients are refused. */
+export interface ClosedPort {
+  readonly task: Task
+  /** whether no other task listens on it either */
+  readonly isEverywhere: boolean
 }
 
 export function replicaCount(view: StoreView, service: Service, nowMs: number): ReplicaCount {
@@ -46,7 +56,20 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
     steady,
     lacking: running < desired ? lacking : [],
     loops: desired > 0 ? loops : [],
+    closedPort: closedPortOf(view, service),
   }
+}
+
+function closedPortOf(view: StoreView, { id, spec }: Service): ClosedPort | undefined {
+  const published = targetPorts(spec.EndpointSpec)
+  const serving = published.length > 0 ? view.tasksOfService(id).filter(serves) : []
+  const closed = published.flatMap((port): readonly ClosedPort[] => {
+    const task = serving.find(({ status }) => status.missedPorts?.includes(port))
+    // Ask where the tasks listen, because those that follow the first no longer wait for the port. An older worker does not tell.
+    const lacksPort = ({ status }: Task): boolean => status.listeningPorts?.includes(port) === false
+    return task ? [{ task, isEverywhere: serving.every(lacksPort) }] : []
+  })
+  return closed.find(({ isEverywhere }) => isEverywhere) ?? closed[0]
 }
 
 /**

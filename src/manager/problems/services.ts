@@ -1,9 +1,8 @@
 // Services that lack replicas, keep failing, do not get what their spec asks for, or whose routes keep answering with 5xx or hang.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { serves } from '../../api/convergence/slot-task.ts'
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
-import { listenWarning, targetPorts } from '../../api/listening.ts'
+import { listenWarning } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
@@ -18,6 +17,7 @@ import { type LateSlot, lateSlot, STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from
 import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 import { type CrashLoop, type EvaluatedSlot, isShortLived, loopText } from './slot-conditions.ts'
+import { rollbackCommand } from './updates.ts'
 
 const AT_ONCE_MS = 5_000
 const AFTER_EXIT_0 =
@@ -31,10 +31,20 @@ export function serviceProblem(
   const { service, lacking, loops } = count
   const outage = crashLoop(count) ?? missingReplicas(view, count, nowMs, onsets?.outage(service.id, nowMs))
   onsets?.noteOutage(service.id, outage ? [...lacking, ...loops].map(placeOf) : [], nowMs)
-  const finding = outage ?? stuck(service, nowMs) ?? notListening(view, service)
+  const findings = [outage, stuck(service, nowMs)].flatMap((one) => (one ? withPausedAdvice(service, one) : []))
+  const all = [...findings, notListening(count)]
+  const finding = all.find((one) => one?.Severity === 'critical') ?? all[0]
   if (!finding) return undefined
   const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
   return ofService(view, service, { ...finding, Summary: `${finding.Summary}${paused}` })
+}
+
+/** A service has only one problem, so a finding that hides a paused update has to advise its rollback too. */
+function withPausedAdvice(service: Service, finding: Finding): Finding {
+  const rollback = isPaused(service.updateStatus?.State) ? rollbackCommand(service) : undefined
+  if (!rollback) return finding
+  const Advice = `${finding.Advice} See \`${finding.Command}\`. To undo the update, roll the service back.`
+  return { ...finding, Advice, Command: rollback }
 }
 
 function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding | undefined {
@@ -103,23 +113,20 @@ function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSl
   return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
 }
 
-/** Reports a task that counts as running but does not listen on its published port, so that clients are refused. */
-function notListening(view: StoreView, { id, spec }: Service): Finding | undefined {
-  const published = targetPorts(spec.EndpointSpec)
-  const missesPort = (task: Task): boolean =>
-    serves(task) && (task.status.missedPorts ?? []).some((port) => published.includes(port))
-  const task = view.tasksOfService(id).find(missesPort)
-  return (
-    task && {
-      Kind: 'service-stuck',
-      Severity: 'warning',
-      Summary: `${spec.Name} has a task that does not listen on its published port`,
-      Cause: listenWarning(task.status),
-      Advice: 'Correct the program or the port, or roll the service back.',
-      Command: command('why', '--type', 'service', spec.Name ?? ''),
-      Since: task.meta.updatedAt,
-    }
-  )
+function notListening({ service, closedPort }: ReplicaCount): Finding | undefined {
+  if (!closedPort) return undefined
+  const { task, isEverywhere } = closedPort
+  const { Name = '' } = service.spec
+  const rollback = rollbackCommand(service)
+  return {
+    Kind: 'service-stuck',
+    Severity: isEverywhere ? 'critical' : 'warning',
+    Summary: `${Name} has ${isEverywhere ? 'no task that listens' : 'a task that does not listen'} on its published port`,
+    Cause: listenWarning(task.status),
+    Advice: `Correct the program or the port${rollback ? ', or roll the service back' : ''}.`,
+    Command: (isEverywhere && rollback) || command('why', '--type', 'service', Name),
+    Since: task.meta.updatedAt,
+  }
 }
 
 export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {

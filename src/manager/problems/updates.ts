@@ -34,19 +34,25 @@ export function updateProblem(view: StoreView, service: Service, nowMs: number):
   return finding && ofService(view, service, finding)
 }
 
+/** The command that undoes the service's last update; undefined if there is none, or if the last change was itself a rollback. */
+export function rollbackCommand({ spec, previousSpec, updateStatus }: Service): string | undefined {
+  const state = updateStatus?.State
+  const isUpdate = state === 'updating' || state === 'paused' || state === 'completed'
+  return isUpdate && previousSpec ? command('service', 'rollback', spec.Name ?? '') : undefined
+}
+
 function paused(view: StoreView, service: Service): Finding | undefined {
   const { Name = '' } = service.spec
   const { State, StartedAt = '' } = service.updateStatus ?? {}
   if (!isPaused(State)) return undefined
-  const canRollBack = State === 'paused' && service.previousSpec !== undefined
+  const rollback = rollbackCommand(service)
   return {
     Kind: 'update-paused',
     Severity: 'warning',
     Summary: `the ${State === 'paused' ? 'update' : 'rollback'} of ${Name} is paused`,
     Cause: causeOf(view, service),
-    Advice:
-      failureHint(lastFailed(view, service)) ?? `Update the service again${canRollBack ? ', or roll it back' : ''}.`,
-    Command: canRollBack ? command('service', 'rollback', Name) : command('why', '--type', 'service', Name),
+    Advice: failureHint(lastFailed(view, service)) ?? `Update the service again${rollback ? ', or roll it back' : ''}.`,
+    Command: rollback ?? command('why', '--type', 'service', Name),
     Since: StartedAt,
   }
 }
