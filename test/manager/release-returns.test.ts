@@ -113,6 +113,15 @@ t.test('a rollback that has undone a scale is not undone by the next one', async
   await t.rejects(shop.rollBack(), /no earlier release/)
 })
 
+t.test('a rollback says so if the earlier releases that were live equal what runs', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(stack({ web: 'ok' }))
+  await t.rejects(shop.rollBack(), /no earlier release that was live\./)
+  await shop.deploy(stack({ web: 'crash-100' }), ROLLS_BACK)
+  await shop.untilRelease(3)
+  await t.rejects(shop.rollBack(), /no earlier release to return to: those that were live \(1\) equal what runs now\./)
+})
+
 t.test('a hotfix of an unchanged service during a release stays, and the failed release is undone', async (t) => {
   const shop = await ReleasedStack.start(t)
   const aux = shopService('aux', 'ok:v1')

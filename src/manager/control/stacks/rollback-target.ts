@@ -19,8 +19,18 @@ export function rollbackTarget(view: StoreView, history: readonly Release[], num
   if (target) return target
   throw new CodedError(
     'FAILED_PRECONDITION',
-    'the stack has no earlier release that was live. "swarmctl stack history" lists all, and a rollback takes the number of any',
+    `${whyNoTarget(view, history)}. "swarmctl stack history" lists all, and a rollback takes the number of any`,
   )
+}
+
+function whyNoTarget(view: StoreView, history: readonly Release[]): string {
+  const live = history.slice(0, -1).filter(({ state }) => state === 'live')
+  if (live.length === 0) return 'the stack has no earlier release that was live'
+  const numbers = live.map(({ number }) => number).join(', ')
+  const how = live.every((one) => isInPlace(view, one))
+    ? 'equal what runs now'
+    : 'differ from the newest at most in their numbers of replicas'
+  return `the stack has no earlier release to return to: those that were live (${numbers}) ${how}`
 }
 
 /** Whether the release is a rollback that changes nothing but numbers of replicas. */
