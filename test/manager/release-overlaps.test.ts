@@ -3,6 +3,7 @@
 import t from 'tap'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
+import { stepped } from './support/stepped-stack.ts'
 
 const migrated = (migration: string, web: string) => [
   shopJob('migrate', migration),
@@ -23,6 +24,63 @@ t.test('a deployment lets the migration of the release that it overtakes finish'
     next?.kind === 'task' && next.status.state === 'complete' ? imageOf(next) : [],
   )
   t.same([...new Set(ends)], ['exit-100', 'exit-20000', 'exit-200'])
+})
+
+/** The ways to write a migration with the image `image`, under the name `name`. */
+const FORMS = {
+  job: (name: string, image: string) => [
+    shopJob(name, image),
+    shopService('web', `ok:${name}`, after(`${name}:completed`)),
+  ],
+  'one-shot': (name: string, image: string) => [
+    shopService(name, image, { ...replicas(1), TaskTemplate: { RestartPolicy: { Condition: 'none' } } }),
+    shopService('web', `ok:${name}`, after(`${name}:completed`)),
+  ],
+  pre_start: (name: string, image: string) => [stepped(name, 'ok', {}, [{ image }])],
+}
+
+/** The first release. A release that still has to create the service `old` could not be overtaken by one without it. */
+const firstFor = (form: string) =>
+  (form === 'pre_start' ? ['web', 'old'] : ['web']).map((name) => shopService(name, 'ok:v1'))
+
+t.test('a migration waits for that of an earlier release, whatever their names and forms', async (t) => {
+  for (const [earlier, second] of Object.entries(FORMS))
+    for (const [later, third] of Object.entries(FORMS)) {
+      const shop = await ReleasedStack.start(t)
+      await shop.deploy(firstFor(earlier))
+      await shop.submit(second('old', 'exit-20000'))
+      await shop.pass(3_000)
+      const { release } = await shop.submit(third('new', 'exit-200'), { Prune: true })
+      await shop.pass(3_000)
+      const step = shop.history.at(-1)?.steps.find(({ service }) => service === 'new')
+      t.match(step, { state: 'waiting', reason: /of an earlier release still runs; .*service rm old/ })
+      t.equal((await shop.endOf(release)).state, 'live')
+      const ends = shop.cluster.events.flatMap(({ new: next }) =>
+        next?.kind === 'task' && next.status.state === 'complete' ? imageOf(next) : [],
+      )
+      t.same([...new Set(ends)], ['exit-20000', 'exit-200'], `${later} after ${earlier}`)
+    }
+})
+
+t.test('a migration does not start while a renamed one may run on a lost node', async (t) => {
+  for (const [form, state] of [
+    ['job', 'failed'],
+    ['pre_start', 'waiting'],
+  ] as const) {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy(firstFor(form))
+    await shop.submit(FORMS[form]('old', 'exit-900000'))
+    await shop.pass(3_000)
+    await shop.submit(FORMS.job('new', 'exit-200'), { Prune: true })
+    await shop.cluster.takeDown(shop.cluster.store.list('task').find((task) => imageOf(task) === 'exit-900000')!.nodeId)
+    await shop.pass(90_000)
+    const { steps, state: ofRelease } = shop.history.at(-1)!
+    t.match(
+      steps.find(({ service }) => service === 'new'),
+      { state, reason: /on the lost node/ },
+    )
+    t.same([ofRelease, shop.images.new], [state === 'failed' ? 'failed' : 'running', undefined])
+  }
 })
 
 t.test('an update of a service that still waits overtakes the release, and a scale stays', async (t) => {

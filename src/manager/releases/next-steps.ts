@@ -10,7 +10,7 @@ import { revisionsIn } from './history.ts'
 import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
 import { removalOrder } from './removal-order.ts'
-import { runningMigration } from './running-migration.ts'
+import { earlierMigration, runningMigration, startsMigration } from './running-migration.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
 
 /** Limits the writes in one pass, because checking a spec takes time and blocks the leader's other loops. */
@@ -37,6 +37,10 @@ export function nextSteps(
     isRestoring(release.cause) ? undefined : revisions.get(name)?.spec,
   )
   const failed = evaluated.filter(({ state }) => state === 'failed')
+  const starts = (step: ReleaseStep): boolean => step.runsPreStart === true || startsMigration(view, release, step)
+  const earlier = evaluated.some((step) => isWaiting(step) && starts(step))
+    ? earlierMigration(view, release)
+    : undefined
 
   const steps = evaluated.map((step): ReleaseStep => {
     if (!isWaiting(step) || order.yields(step)) return step
@@ -54,6 +58,8 @@ export function nextSteps(
     const hooks = preStartOf(view, release, step, current)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
+    if (earlier && (hooks.kind === 'next' || startsMigration(view, release, step)))
+      return inState(step, earlier.state, earlier.reason)
     if (transactions.length >= MAX_WRITES_PER_PASS) return step
     try {
       // Build the service's transaction even if a `pre_start` job runs first. It throws for an invalid spec, so that no job runs for such a

@@ -34,7 +34,7 @@ export function preStartOf(
 ): PreStart {
   const revision = revisionsIn(view, release).get(step.service)
   if (release.cause !== 'deploy' || !revision) return PASSED
-  const earlier = earlierRun(view, release, step.service)
+  const earlier = earlierPreStart(view, release, step.service)
   if (earlier) return { kind: 'waiting', reason: earlier }
   const hooks = step.runsPreStart ? releaseSteps(revision.spec.Labels) : []
   const ids = hooks.map(({ number }) => stepJobId(release.id, step.service, number))
@@ -85,10 +85,14 @@ function isCutOff(view: StoreView, task: Task): boolean {
   return mayRun(task) && isDown(view.get('node', task.nodeId))
 }
 
-/** Why the service must wait for a `pre_start` job of an earlier release; undefined if no such job may still be running. */
-function earlierRun(view: StoreView, release: Release, service: string): string | undefined {
+/**
+ * Why the release must wait for a `pre_start` job of an earlier release; undefined if no such job may still be running.
+ * @param service the service whose jobs count; by default, all do
+ */
+export function earlierPreStart(view: StoreView, release: Release, service?: string): string | undefined {
   for (const job of view.servicesOfStack(release.stack)) {
-    if (job.preStartOf?.service !== service || job.preStartOf.releaseId === release.id) continue
+    if (!job.preStartOf || job.preStartOf.releaseId === release.id) continue
+    if (service !== undefined && job.preStartOf.service !== service) continue
     const [task] = view.tasksOfService(job.id)
     if (task && hasEnded(task)) continue
     const state =
@@ -102,10 +106,13 @@ function earlierRun(view: StoreView, release: Release, service: string): string 
   return isStopping ? 'a pre_start step of an earlier release is stopping' : undefined
 }
 
-function removedJobIds(view: StoreView, release: Release, service: string): readonly string[] {
+function removedJobIds(view: StoreView, release: Release, service: string | undefined): readonly string[] {
   return view.releasesOf(release.stack).flatMap((other) => {
-    const steps = other.id === release.id ? [] : releaseSteps(revisionsIn(view, other).get(service)?.spec.Labels)
-    return steps.map(({ number }) => stepJobId(other.id, service, number))
+    if (other.id === release.id) return []
+    const revisions = revisionsIn(view, other)
+    return (service === undefined ? [...revisions.keys()] : [service]).flatMap((name) =>
+      releaseSteps(revisions.get(name)?.spec.Labels).map(({ number }) => stepJobId(other.id, name, number)),
+    )
   })
 }
 
