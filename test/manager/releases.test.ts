@@ -321,6 +321,10 @@ t.test('the clean-up spares what a rollback of the stack or of one service needs
   await shop.deploy([web('of-release')])
   // Two changes within a moment become one release, which has only the second spec.
   await shop.update('web', () => web('of-previous-spec'))
+  // The first spec becomes the previous one only if its tasks have taken over.
+  const { id, specVersion } = shop.service('web')
+  const isNew = (task: { readonly specVersion: number }): boolean => task.specVersion === specVersion
+  await shop.cluster.until(() => shop.cluster.running(id).filter(isNew).length === 2, 'the new tasks')
   await shop.update('web', () => web())
   await shop.untilRelease(2)
   await shop.deploy([web(), shopService('worker', 'ok')], { CleanUp })

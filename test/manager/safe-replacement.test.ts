@@ -10,11 +10,12 @@ import { formatTime } from '../../src/lib/time/clock.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
 import { routePorts } from '../../src/manager/http/service-routes.ts'
 import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
+import { isBackingOff, startsAtMs } from '../../src/manager/tasks/restart-backoff.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNetwork } from '../support/objects.ts'
 import { listed } from './support/problem-watch.ts'
-import { ReleasedStack } from './support/released-stack.ts'
+import { ReleasedStack, shopService } from './support/released-stack.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const OLD = 'ok:v=1'
@@ -368,6 +369,72 @@ t.test('a scale neither resumes a paused update nor takes away its way back', as
   const { updateStatus, previousSpec } = shop.service('web')
   t.equal(updateStatus?.State, 'paused')
   t.has(previousSpec, { Mode, TaskTemplate: { ContainerSpec: { Image: OLD } } })
+})
+
+/** A service `web` outside a stack, and a function that updates it through the API. */
+async function updatable(test: Parameters<typeof ReleasedStack.start>[0], replicas: number) {
+  const shop = await ReleasedStack.start(test)
+  await shop.cluster.create('web', { ...spec(replicas), Name: 'web' })
+  await shop.cluster.untilRunning('web', replicas)
+  const update = (image: string, FailureAction: 'pause' | 'rollback' = 'pause'): Promise<void> =>
+    shop.update('web', (wanted) => ({
+      ...wanted,
+      UpdateConfig: { ...wanted.UpdateConfig, FailureAction },
+      TaskTemplate: withImage(wanted.TaskTemplate, image),
+    }))
+  const until = (state: string): Promise<void> =>
+    shop.cluster.until(() => shop.service('web').updateStatus?.State === state, state)
+  const previous = (): string | undefined => shop.service('web').previousSpec?.TaskTemplate?.ContainerSpec?.Image
+  return { shop, update, until, previous }
+}
+
+t.test('an update that never succeeded does not become the target of a rollback', async (t) => {
+  for (const [first, state] of [
+    ['missing', 'paused'],
+    ['missing', 'updating'],
+    ['crash-1000', 'paused'],
+  ] as const) {
+    const { shop, update, until, previous } = await updatable(t, 1)
+    await update(first)
+    await until(state)
+    await update('crash-100', 'rollback')
+    t.equal(previous(), OLD, `${first}, ${state}`)
+    await shop.pass(60_000)
+    t.same(serving(shop.cluster).map(imageOf), [OLD])
+  }
+})
+
+t.test('an update that completed, and the target of a rollback, become the previous spec', async (t) => {
+  const { shop, update, until, previous } = await updatable(t, 3)
+  await update('ok:v2')
+  await until('completed')
+  await update('ok:v3')
+  t.equal(previous(), 'ok:v2')
+  await until('completed')
+  await shop.cluster.rollBack('web')
+  await update('ok:v4')
+  t.equal(previous(), 'ok:v2')
+})
+
+t.test('a repeated update keeps the way back, and ends the back-off of its tasks', async (t) => {
+  const { shop, update, previous } = await updatable(t, 3)
+  await update('crash-100')
+  await shop.pass(300_000)
+  await shop.cluster.until(() => shop.cluster.tasks('web').some((one) => isLive(one) && isBackingOff(one)), 'back-off')
+  const waiting = shop.cluster.tasks('web').find((one) => isLive(one) && isBackingOff(one))!
+  const before = startsAtMs(shop.service('web'), waiting)
+  await update('crash-100')
+  t.equal(previous(), OLD)
+  t.ok(startsAtMs(shop.service('web'), waiting) < before)
+})
+
+t.test('a service of a stack rolls back past a release that failed', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok:v1')])
+  await shop.deploy([shopService('web', 'missing')])
+  await shop.deploy([shopService('web', 'crash-100', { UpdateConfig: { FailureAction: 'rollback' } })])
+  await shop.pass(60_000)
+  t.same(shop.cluster.running(shop.service('web').id).map(imageOf), ['ok:v1', 'ok:v1'])
 })
 
 t.test('a scale down keeps the slot that serves, also while it has a successor', async (t) => {

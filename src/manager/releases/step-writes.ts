@@ -15,6 +15,7 @@ import { authorizeChange } from '../rbac/authorize-change.ts'
 import { rightsOf } from '../rbac/rights-of.ts'
 import { visibleView } from '../rbac/scoped-view.ts'
 import { isSameSpec } from '../rbac/update-of.ts'
+import { keepingWayBack } from '../specs/open-update.ts'
 import {
   acceptedSpec,
   creationOf,
@@ -59,7 +60,10 @@ export function stepWrite(
       : redeployed(writer, current, withLaterScale(release, current, revision.spec), revision.registryAuth)
     acceptedSpec(view, next.spec, step.service, current)
     requireSameMode(current, next.spec)
-    transaction = replacementOf(seen, current, { ...next, releaseId: release.id })
+    transaction = replacementOf(seen, current, {
+      ...keepingWayBack(view, current, next, context.nowMs),
+      releaseId: release.id,
+    })
   } else {
     const spec = acceptedSpec(view, revision.spec, step.service)
     const created = newService(writer, context.random.id(), spec, revision.registryAuth)

@@ -20,9 +20,10 @@ const MAX_GAPS = 8
 /**
  * Checks the service's routes, and returns the service with its `httpRole` set. A service that loses its routes stays a `backend` as long
  * as a rollback would restore them, or a route of another service sends requests to it.
+ * @param before the spec that is replaced, which after an unfinished update is not `previousSpec`
  * @throws {CodedError} INVALID_ARGUMENT
  */
-export function withRoutesChecked(view: StoreView, service: Service): Service {
+export function withRoutesChecked(view: StoreView, service: Service, before?: ServiceSpec): Service {
   const { httpRole, ...rest } = service
   const { spec, previousSpec } = service
   if (httpRole === 'proxy') {
@@ -35,9 +36,9 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   const read = routeReader(view)
   const { routes, problems } = read(spec)
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    // Refuse only a new problem. One that the previous spec had too, such as an unknown option, disables the routes but must not block
+    // Refuse only a new problem. One that the service had before, such as an unknown option, disables the routes but must not block
     // updates.
-    if (problems[0] && problems[0] !== read(previousSpec).problems[0]) refuse(problems[0])
+    if (problems[0] && problems[0] !== read(before).problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
   for (const route of routes)
@@ -47,7 +48,7 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
     )
   const acmeEab = routes[0]?.options.acmeEab
   if (acmeEab) orElse(() => externalAccount(view, spec, acmeEab), refuse)
-  const clash = routeClash(spec, previousSpec, () => view.list('service').filter(({ id }) => id !== service.id), read)
+  const clash = routeClash(spec, before, () => view.list('service').filter(({ id }) => id !== service.id), read)
   if (clash) refuse(clash)
   const isNeeded = () => read(previousSpec).routes.length > 0 || new RoutePeers(view).asked(read).has(service.id)
   return routes.length > 0 || (httpRole && isNeeded()) ? { ...rest, httpRole: 'backend' } : rest

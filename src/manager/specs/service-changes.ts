@@ -98,7 +98,7 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
     ...referenceChecks(viewOf(mountedFiles), next.spec),
     {
       kind: 'update',
-      object: withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next)),
+      object: withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next), current.spec),
       expectedVersion: current.meta.version,
     },
   ]

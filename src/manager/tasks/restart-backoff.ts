@@ -48,6 +48,9 @@ export function restartDelayMs(service: Service, task: Task, failures: number, f
  */
 function isRetried(service: Service | undefined, task: Task): boolean {
   if (!service?.previousSpec || service.specVersion === task.specVersion) return false
+  // The task's spec never became the previous one if its update did not succeed. A scale, which is no retry, leaves that update paused.
+  if (task.specVersion > (service.previousSpecVersion ?? Infinity))
+    return service.updateStatus?.State !== 'paused' && specsEqual(service.spec.TaskTemplate, task.spec)
   const { UpdateConfig: _update, RollbackConfig: _rollback, ...before } = service.previousSpec
   return specsEqual({ ...service.spec, UpdateConfig: undefined, RollbackConfig: undefined }, before)
 }

@@ -13,9 +13,9 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { withStoredOrder } from '../../rbac/update-of.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
+import { keepingOpenUpdate } from '../../specs/open-update.ts'
 import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
 import { routeWarnings } from '../../specs/route-checks.ts'
-import { keepingOpenUpdate } from '../../specs/scale-during-update.ts'
 import {
   acceptedSpec,
   creationOf,
@@ -95,6 +95,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
           wholeView(view),
           current,
           keepingIdle(current, updatedService(writer, current, spec, request)),
+          writer.wallMs,
         )
     if (rollback) checkContainerOptions(view, next.spec)
     const transaction = replacementOf(view, current, next)

@@ -1,0 +1,78 @@
+// Decides what a new spec keeps of an update that has not succeeded. In Docker, every change, even a scale, resumes a paused update and makes
+// the spec before it the target of a rollback. During an incident, either effect would replace the tasks that still work with broken ones.
+
+import { serves } from '../../api/convergence/slot-task.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { isSameVersion } from '../rbac/update-of.ts'
+import type { StoreView } from '../store/types.ts'
+import { RECOVERED_AFTER_MS } from '../tasks/restart-backoff.ts'
+import { isUpToDate } from './up-to-date.ts'
+
+/**
+ * Keeps the rollback target of an update that has not succeeded. If the user only scales the service, a paused update also stays paused.
+ * @param next the service as the user's request would store it
+ */
+export function keepingOpenUpdate(view: StoreView, current: Service, next: Service, wallMs: number): Service {
+  const kept = isReadByRelease(view, current, next) ? next : keepingWayBack(view, current, next, wallMs)
+  const { updateStatus } = current
+  const staysPaused = updateStatus?.State === 'paused' && isScale(current, next) && hasOldServing(view, current)
+  return staysPaused && hasFeature(view.cluster(), 'safeUpdates') ? { ...kept, updateStatus } : kept
+}
+
+/** Returns `next` with the previous spec of `current` and its login, if the update from that spec to the current one has not succeeded. */
+export function keepingWayBack(view: StoreView, current: Service, next: Service, wallMs: number): Service {
+  const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
+  if (!previousSpec || !next.previousSpec || !hasFeature(view.cluster(), 'safeUpdates')) return next
+  if (!isUnproven(view, current, next, wallMs)) return next
+  // A rollback must not undo the scale.
+  const { Mode = {} } = next.spec
+  const kept = isScale(current, next) ? { ...previousSpec, Mode } : previousSpec
+  return { ...next, previousSpec: kept, previousSpecVersion, previousRegistryAuth }
+}
+
+/** Whether the current spec is a worse target for a rollback than the previous one. */
+function isUnproven(view: StoreView, current: Service, next: Service, wallMs: number): boolean {
+  if (current.jobStatus) return false
+  const state = current.updateStatus?.State
+  // The updater may not have begun yet.
+  if (state === undefined) return hasOldServing(view, current)
+  // In a rollback, the previous spec is the one that was given up.
+  if (state !== 'updating' && state !== 'paused') return false
+  if (hasOldServing(view, current)) return true
+  // No old task is left. Only another task template starts an update then, and clients would wait for one as long as the templates of the
+  // spec and the previous spec differ.
+  if (specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)) return false
+  return !view.tasksOfService(current.id).some((task) => servesSteadily(task, wallMs))
+}
+
+function hasOldServing(view: StoreView, { id }: Service): boolean {
+  return view.tasksOfService(id).some((task) => serves(task) && !isUpToDate(view, task))
+}
+
+/** A task in a crash loop serves for moments too. */
+function servesSteadily(task: Task, wallMs: number): boolean {
+  return serves(task) && (!task.failures || wallMs - parseTime(task.meta.createdAt) >= RECOVERED_AFTER_MS)
+}
+
+/**
+ * Whether a release needs the spec before this change in `previousSpec`. A release that has yet to write the service compares the two specs
+ * to tell a scale from an update (`changeSince` in releases/history.ts). An older spec gives the same answer only if all three differ.
+ */
+function isReadByRelease(view: StoreView, current: Service, next: Service): boolean {
+  const release = view.releasesOf(current.spec.Labels?.[STACK_LABEL] ?? '').at(-1)
+  if (!release?.asker || release.id === current.releaseId) return false
+  if (release.state !== 'running' && release.state !== 'failed') return false
+  if (!release.steps.some(({ service, action }) => service === current.spec.Name && action !== 'keep')) return false
+  return [current.spec, current.previousSpec].some((spec) => spec && isSameVersion(spec, next.spec))
+}
+
+/** Whether only the number of replicas changes. Scaling to 0 does not count, because it leaves no working task to protect. */
+function isScale({ spec: before }: Service, { spec }: Service): boolean {
+  const replicas = spec.Mode?.Replicated?.Replicas ?? 0
+  const hasChanged = replicas > 0 && replicas !== before.Mode?.Replicated?.Replicas
+  return hasChanged && specsEqual({ ...before, Mode: {} }, { ...spec, Mode: {} })
+}
