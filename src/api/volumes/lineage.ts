@@ -104,9 +104,9 @@ export function changed(lineage: Lineage): Lineage {
 }
 
 /**
- * The lineage of a kept volume (see KEPT_LABEL) whose data is about to change. It needs its own branch: so far it may share the branch of
- * its original, and the states of a branch are comparable only while a single disk increases them. The new branch replaces only the
- * branches that the old one replaced.
+ * Gives a kept volume (see KEPT_LABEL) its own branch, before its data changes. Until now it may share the branch of its original. If two
+ * disks counted the states of one branch, equal numbers would stand for different data. `grants: -1` records that the new branch does not
+ * replace the original.
  */
 export function branchedOff(kept: Lineage): Lineage {
   const branch = `${kept.stamp}-kept`

@@ -111,7 +111,7 @@ function answeredRoutes(
       const published = targetPorts(earlier.EndpointSpec)
       const took = (route: Route, { status, awaitedPorts = [] }: Task): boolean => {
         const port = portOfRoute(route, published.length > 0 ? published : (status.exposedPorts ?? []))
-        // The old tasks may be removed already, but their successors' `awaitedPorts` say where they listened.
+        // The old tasks may be removed already. Each successor has stored its predecessor's listening ports as `awaitedPorts`.
         return status.listeningPorts?.includes(port) === true || awaitedPorts.includes(port)
       }
       return read(earlier)

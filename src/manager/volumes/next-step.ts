@@ -75,7 +75,7 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   const reason = reasonToAbandon(view, group, move)
   if (reason) return write(abandonMove(view, group, move, reason, context.nowMs))
   if (isDown(view.get('node', move.toNodeId)) || (move.phase === 'copying' && isUnreported(group))) return REST
-  // A move replaces the tasks that use the volumes, but a migration must neither stop halfway nor run twice.
+  // The move waits while a database migration (tasks/migrations.ts) uses the volumes, which must neither stop halfway nor run twice.
   const hasStep = (id: string): boolean =>
     !isDown(view.get('node', id)) &&
     tasksMounting(view, id, namesOf(group)).some((task) => task.standsFor || isRunningMigration(view, task))

@@ -48,11 +48,10 @@ export function toSecond(time: string): string {
 
 /**
  * A text with the time of the last known write to the volume; empty if that time is unknown.
- * @param isUsed true if the text describes `volume use`. That command chooses the data that is on the node now, which may have replaced the
- *   recorded data.
+ * @param isOnDisk if other data has replaced the volume: true for the time of the data on the disk, false for that of the missing data
  */
-export function writtenText(volume: Volume, isUsed = true): string {
-  const writtenAt = (volume.isReplaced && isUsed ? volume.replacement : lineageOf(volume))?.writtenAt
+export function writtenText(volume: Volume, isOnDisk = true): string {
+  const writtenAt = (volume.isReplaced && isOnDisk ? volume.replacement : lineageOf(volume))?.writtenAt
   return writtenAt ? ` (last known write ${toSecond(writtenAt)})` : ''
 }
 

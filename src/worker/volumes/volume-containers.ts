@@ -153,7 +153,8 @@ export class VolumeContainers {
     // This and the later calls of `freeze` fail if the container has ended meanwhile, which is harmless.
     await freeze(false).catch(() => {})
     if (await unpausing) return
-    // The engine still considers the container paused, and only a successful unpause changes that. So freeze it again first.
+    // The engine still considers the container paused, and only a successful unpause changes that. An unpause fails on a container
+    // that is thawed already, so freeze it again first.
     await freeze(true).catch(() => {})
     try {
       await this.#unpause(id)
