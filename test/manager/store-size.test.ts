@@ -106,6 +106,16 @@ t.test('a service counts with the copies of its spec that its tasks will hold', 
   await t.resolves(ask(large(0)))
 })
 
+t.test('a revision counts with the tasks that it will add to its service', async (t) => {
+  const { ask } = await started(t)
+  const large = (replicas: number) => {
+    const spec = { Name: 'web', ...replicatedSpec(replicas, { image: 'x'.repeat(10 * KIB) }) }
+    return create({ kind: 'revision', id: 'r', meta: aService('web').meta, stack: 'shop', spec, registryAuth: '' })
+  }
+  await t.rejects(ask(large(50)), REFUSED)
+  await t.resolves(ask(large(0)))
+})
+
 t.test('with the real limits, status warns of 150 configs of 1 MB', async (t) => {
   const { c } = await started(t)
   const Data = 'A'.repeat(1_350_000)

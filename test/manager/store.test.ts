@@ -43,6 +43,15 @@ t.test('a new object gets its version, times and spec version from the entry', a
   t.equal(store.byName('service', 'WEB')?.id, 'web', 'names are found whatever their case')
 })
 
+t.test('a new object that brings its time of creation keeps it', async (t) => {
+  const store = new Store()
+  const createdAt = '2020-01-01T00:00:00.000000000Z'
+  store.apply(7, WALL_MS, [
+    [{ kind: 'create', object: aService('web', { meta: { version: 1, createdAt, updatedAt: createdAt } }) }],
+  ])
+  t.same(store.get('service', 'web')?.meta, { version: 7, createdAt, updatedAt: '2026-01-01T00:00:00.000000000Z' })
+})
+
 t.test('a change with an old version is refused and changes nothing', async (t) => {
   const store = new Store()
   create(store, aService('web'))
