@@ -133,3 +133,10 @@ t.test('a node that only becomes ready concerns global jobs, but no global servi
   t.same(concerned({ status: { ...status, state: 'down' } }), ['job', 'web'])
   t.same(concerned({ spec: { Labels: { zone: 'a' } } }), ['job', 'web'])
 })
+
+t.test('a pass makes at most 300 changes, and the next one continues', async (t) => {
+  const { orchestrator, apply, decide } = newLeader()
+  const spec = { Name: 'web', Mode: { Replicated: { Replicas: 400 } } }
+  apply([{ kind: 'create', object: aService('web', { spec }) }])
+  t.same([decide(orchestrator).length, decide(orchestrator).length], [300, 100])
+})

@@ -111,6 +111,20 @@ t.test('a new task that is out of traffic holds the update, up to the progress d
   await cluster.stop()
 })
 
+t.test('an update that holds still replaces old tasks that are out of traffic', async (t) => {
+  const cluster = await started(spec(4))
+  await cluster.setImage('web', 'start=3000')
+  await cluster.until(() => fresh(cluster).length === 1, 'the first new task')
+  await report(cluster, fresh(cluster)[0]!, { isNotReady: true })
+  await cluster.clock.advance(10_000)
+  const left = old(cluster)
+  t.equal(left.length, 2, 'the update holds')
+  for (const task of left) await report(cluster, task, { isNotReady: true })
+  await cluster.clock.advance(20_000)
+  t.equal(fresh(cluster).length, 3)
+  await cluster.stop()
+})
+
 t.test('a late failure fails the update if the slot gets no other task', async (t) => {
   const TaskTemplate = { ContainerSpec: { Image: OLD }, RestartPolicy: { Condition: 'none' as const } }
   const cluster = await started(spec(6, {}, { TaskTemplate }))
@@ -256,6 +270,24 @@ t.test('below feature level 12 the old task stops at once, as the next leader ex
   t.equal(fresh(cluster).length, 2)
   await cluster.stop()
 })
+
+t.test(
+  'below feature level 12 a change to stop-first stops the old task before its successor is prepared',
+  async (t) => {
+    const cluster = await SmallCluster.start({ nodes: 1, cluster: { featureLevel: 11 } })
+    await cluster.create('web', spec(1, { Order: 'start-first' }))
+    await cluster.untilRunning('web', 1)
+    cluster.stallOn('n1')
+    await cluster.setImage('web', 'ok:v=2')
+    await cluster.clock.advance(1_000)
+    const live = () => cluster.tasks('web').filter(isLive).map(imageOf).sort()
+    t.same(live(), [OLD, 'ok:v=2'])
+    await cluster.update('web', (wanted) => ({ ...wanted, UpdateConfig: { Parallelism: 1, Order: 'stop-first' } }))
+    await cluster.clock.advance(1_000)
+    t.same(live(), ['ok:v=2'])
+    await cluster.stop()
+  },
+)
 
 t.test('a drain moves as many replicas at a time as an update replaces', async (t) => {
   for (const [Parallelism, least] of [
@@ -514,6 +546,31 @@ t.test('of two successors that were created in the same moment, only one starts'
     task?.kind === 'task' && task.status.state === 'starting' ? task.id : [],
   )
   t.same([new Set(begun).size, serving(cluster).length], [2, 1], 'the first task and one successor')
+  await cluster.stop()
+})
+
+t.test('a successor that waits gives way to an older one that may start already', async (t) => {
+  const cluster = await started(spec(1, {}, { TaskTemplate: withImage({}, 'start=3000') }))
+  await cluster.stop()
+  const [first] = serving(cluster)
+  const planned = () => {
+    const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(cluster.store.index) }
+    return new ServicePlan(cluster.store, cluster.service('web'), context, { volumes: VOLUME_TIES, routePorts })
+  }
+  const origin = { kind: 'volume', predecessorId: first!.id } as const
+  await cluster.write(planned().stop(first!, 'shutdown'))
+  for (const desiredState of ['running', 'ready'] as const)
+    await cluster.write([planned().create({ slot: 1, nodeId: '', desiredState, origin })])
+  const ahead = cluster.tasks('web').find(({ desiredState }) => desiredState === 'running')
+  cluster.elect()
+  await cluster.clock.advance(1_000)
+  t.same(
+    cluster
+      .tasks('web')
+      .filter(isLive)
+      .map(({ id }) => id),
+    [ahead?.id],
+  )
   await cluster.stop()
 })
 

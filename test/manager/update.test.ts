@@ -268,6 +268,23 @@ t.test('start-first on a node that is paused in the meantime ends with one task 
   await cluster.stop()
 })
 
+t.test('a restart of a global task that is due on a paused node waits until the node is active', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: 'ok:v=1' }, RestartPolicy: { Delay: nanos(5_000) } }
+  const cluster = await started(0, {}, { Mode: { Global: {} }, TaskTemplate })
+  const there = () => cluster.tasks('web').filter((task) => task.nodeId === 'n1' && isLive(task))
+  await cluster.kill(there()[0]!)
+  await cluster.clock.advance(1_000)
+  await cluster.setAvailability('n1', 'pause')
+  await cluster.clock.advance(30_000)
+  t.same(
+    there().map(({ status }) => status.state),
+    ['ready'],
+  )
+  await cluster.setAvailability('n1', 'active')
+  await cluster.untilRunning('web', 3)
+  await cluster.stop()
+})
+
 t.test('a delay follows each slot and lengthens a shorter monitor period', async (t) => {
   const cluster = await started(3, { Delay: nanos(5_000) })
   const begun = cluster.clock.nowMs()
