@@ -89,6 +89,20 @@ t.test('a job has what the service’s container has, but nothing that brings tr
   })
 })
 
+t.test('a job keeps the platforms of the service’s image, unless its step has another image', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const Platforms = [{ OS: 'linux', Architecture: 'x86_64' }]
+  await shop.submit([
+    stepped('web', 'ok', { TaskTemplate: { Placement: { Platforms } } }, [MIGRATE, { image: 'ok:tool' }]),
+  ])
+  await finishStep(shop)
+  await finishStep(shop)
+  t.same(
+    stepRuns(shop).map(({ spec }) => spec.Placement?.Platforms),
+    [Platforms, undefined],
+  )
+})
+
 t.test('a step waits for the service’s dependencies, also on a first deployment and if they stay', async (t) => {
   const shop = await ReleasedStack.start(t)
   const stack = (image: string) => [shopService('db', 'missing'), ...web(image, after('db:healthy'))]

@@ -1,5 +1,6 @@
 // Where managers expect a new task to listen, and how they judge a release by its routes and its answers.
 
+import { Readable } from 'node:stream'
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
@@ -10,7 +11,7 @@ import { sleep } from '../../src/lib/time/clock.ts'
 import { whyTraffic } from '../../src/manager/control/why/why-service.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { AnswerWatch } from '../../src/manager/releases/answer-watch.ts'
-import { errorGate } from '../../src/manager/releases/error-gate.ts'
+import { answerTallies, errorGate } from '../../src/manager/releases/error-gate.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
 import { aNetwork } from '../support/objects.ts'
 import { problemsOf } from './support/problem-watch.ts'
@@ -213,6 +214,22 @@ t.test('a release without requests is live, and says that it was not judged', as
   const shop = await shopWithClients(t, 0)
   await shop.deploy(web('v1', GATED))
   t.match(await shop.deploy(web('bad', GATED)), { state: 'live', steps: [{ reason: /not judged: too few requests/ }] })
+})
+
+t.test('a leader that steps down during a release stops counting its answers', async (t) => {
+  const shop = await startShop(t)
+  const { store, clock } = shop.cluster
+  await shop.deploy(web('v1', GATED))
+  const stop = new AbortController()
+  const subscribe = store.subscribe.bind(store)
+  const open = () => Readable.from([])
+  const watching = new AnswerWatch({ view: store, subscribe, open, clock, log: silentLog }).run(stop)
+  await shop.submit(web('v2:start-60000', GATED))
+  await shop.pass(5_000)
+  t.equal(answerTallies(store).size, 1)
+  stop.abort()
+  await clock.wait(watching, 1_000, 'the end of the watch')
+  t.equal(answerTallies(store).size, 0)
 })
 
 t.test('a task that never listens is a problem, and its restart waits for the published port again', async (t) => {
