@@ -308,6 +308,30 @@ t.test('the limit of parallel moves counts for all services together', async (t)
   await cluster.stop()
 })
 
+t.test('a replica that leaves a volume to the other replicas takes its claim to the new node', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1, cluster: { volumesStay: true } })
+  const Mounts = [{ Type: 'volume' as const, Source: 'data', Target: '/d' }]
+  const canCopy = (id: string) =>
+    cluster.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem: '' } }))
+  await canCopy('n1')
+  await cluster.create('web', spec(2, { TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts } } }))
+  await cluster.untilRunning('web', 2)
+  await cluster.addNode('n2')
+  await canCopy('n2')
+  await rebalance(cluster, { Volumes: true })
+  await untilOver(cluster)
+  for (const id of ['n1', 'n2']) {
+    const slots = cluster.running('web').flatMap(({ nodeId, slot }) => (nodeId === id ? slot : []))
+    t.equal(slots.length, 1)
+    t.same(
+      cluster.store.volumeAt(id, 'data')?.slots.map(({ slot }) => slot),
+      slots,
+      id,
+    )
+  }
+  await cluster.stop()
+})
+
 t.test('an explicit stop-first and a shared volume prevent start-first', async (t) => {
   const UpdateConfig = { Order: 'stop-first' as const, Monitor: nanos(MONITOR_MS) }
   const Mounts = [

@@ -9,6 +9,7 @@ import { serviceWarnings } from '../../src/manager/control/services/service-warn
 import { claimVolume } from '../../src/manager/control/volumes/volume-claims.ts'
 import { mayRun } from '../../src/manager/tasks/slots.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
+import { misplacedTask } from '../../src/manager/volumes/misplaced-tasks.ts'
 import { abandonMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { failedCopy } from '../../src/manager/volumes/next-step.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
@@ -112,6 +113,24 @@ t.test('a renamed service waits for the data of the old one, replica by replica'
   t.equal(await places(c, 'renamed'), 'n1 n2')
 })
 
+t.test(
+  'the first replica of a renamed service waits for the old data although its constraints exclude that node',
+  async (t) => {
+    const c = await start(spec([DATA]))
+    await report(c, 'n1', {})
+    await remove(c, 'db')
+    await c.create('renamed', on(spec([DATA]), 'n2'))
+    t.equal(await places(c, 'renamed'), '')
+    t.match(waitText(c, 'renamed'), /n1/)
+  },
+)
+
+t.test('a replica that only reads another volume does not follow the volume of its neighbour', async (t) => {
+  const c = await start(spec([DATA, { ...READ, Source: 'settings', Target: '/settings' }], 2))
+  t.equal(await places(c), 'n1 n2')
+  t.equal(misplacedTask(c.store, record(c)), undefined)
+})
+
 t.test('a reader waits for the node of its writer, and moves there if it came first', async (t) => {
   const c = await start(spec([READ], 2))
   await c.create('writer', on(spec([DATA]), 'n3'))
@@ -203,6 +222,14 @@ t.test('start-first overlaps with a warning, and not at all on a volume for one 
   t.match(serviceWarnings(any!), [/write to the volume data at the same time/])
   t.same(serviceWarnings(one!), [])
   t.equal(await places(await start(spec([labelled({ writers: '1' })], 4))), 'n1 n2 n3', 'no two replicas share it')
+})
+
+t.test('another service gets no task beside the one writer of a volume, until that has ended', async (t) => {
+  const c = await start(spec([labelled({ writers: '1' })]))
+  await c.create('other', on(spec([DATA]), 'n1'))
+  t.equal(await places(c, 'other'), '')
+  await c.scale('db', 0)
+  t.equal(await places(c, 'other'), 'n1')
 })
 
 t.test("the wait for a lost node begins again when the copy's node returns", async (t) => {

@@ -19,6 +19,7 @@ import { isRedundant } from '../../src/manager/control/volumes/volume-maintenanc
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
+import { nodesInDoubt } from '../../src/manager/volumes/history.ts'
 import { withMove } from '../../src/manager/volumes/moves.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { takeoverOf } from '../../src/manager/volumes/recovery.ts'
@@ -93,6 +94,18 @@ t.test('a task waits for the nodes that have had copies, and for no other', asyn
   t.equal(await places(c), 'n1')
   t.match(record(c).copies, [{ nodeId: 'n2', generation: second.copy.state }], 'the newer copy is known')
 })
+
+t.test(
+  'any node may have newer data if only slots without a claim have written, but not if there is no claim',
+  async (t) => {
+    const c = await restored()
+    const volume = record(c)
+    const doubted = (slots: typeof volume.slots) => nodesInDoubt(c.store, { ...volume, slots })
+    t.same(doubted(volume.slots), ['n1', 'n2'])
+    t.same(doubted(volume.slots.map((claim) => ({ ...claim, slot: 2 }))), ['n1', 'n2', 'n3'])
+    t.same(doubted([]), ['n1', 'n2'])
+  },
+)
 
 t.test('the claim goes to recovered data, in whichever order the nodes report', async (t) => {
   for (const order of [

@@ -1,11 +1,14 @@
 // Where tasks with volumes go, and how records follow what nodes report.
 
 import t from 'tap'
+import type { NodeCommand } from '../../src/api/node-command.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import type { Tunnel } from '../../src/api/tunnel.ts'
 import type { Inventory } from '../../src/api/volumes/commands.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import { sleep } from '../../src/lib/time/clock.ts'
 import { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands } from '../../src/manager/links/node-commands.ts'
 import { KeyedLoop } from '../../src/manager/loop/keyed-loop.ts'
@@ -17,6 +20,7 @@ import { parseInventory } from '../../src/manager/volumes/inventory.ts'
 import type { VolumeStep } from '../../src/manager/volumes/next-step.ts'
 import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
 import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
+import { Transfer } from '../../src/manager/volumes/transfer.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import {
   COPIED,
@@ -249,4 +253,46 @@ t.test('a copy that meets a starting or stopping task begins again five times be
   }
   t.equal(await attemptsUntilFailure('WRITERS_CHANGED'), 6)
   t.equal(await attemptsUntilFailure('HOOK_FAILED'), 1, 'other failures show at once')
+})
+
+/** A transfer from n1 to n2 between scripted nodes. Each pass takes `passMs`, and the writers pause for 70 ms. */
+async function scriptedTransfer(passMs: number) {
+  const c = await start(spec([COPIED]))
+  const { signal } = new AbortController()
+  const asked: string[] = []
+  const firstNotes: Readonly<Record<string, string>> = { hold: 'held', receive: 'ready', send: 'changes' }
+  const dial = async (_nodeId: string, { kind }: NodeCommand): Promise<Tunnel> => {
+    asked.push(kind)
+    if (kind === 'send') await sleep(c.clock, passMs, signal)
+    const notes = [{ kind: firstNotes[kind] ?? 'alive' }, { kind: 'done', result: 70 }]
+    return { nextNote: async () => notes.shift(), sendNote: () => {}, destroy: () => {} } as unknown as Tunnel
+  }
+  const links: Pick<Links, 'during'> = { during: (_nodeIds, linked, work) => work({ link: 'link' }, linked) }
+  const transfer = new Transfer({
+    group: [record(c)],
+    toNodeId: 'n2',
+    history: '',
+    commands: new NodeCommands(dial, c.clock),
+    links: links as Links,
+    onProgress: () => {},
+    clock: c.clock,
+    signal,
+  })
+  return { transfer, clock: c.clock, passes: () => asked.filter((kind) => kind === 'send').length }
+}
+
+t.test('a long pass over a running volume is repeated, up to three passes', async (t) => {
+  for (const [passMs, wanted] of [
+    [4_000, 1],
+    [6_000, 3],
+  ] as const) {
+    const { transfer, clock, passes } = await scriptedTransfer(passMs)
+    await clock.wait(transfer.approach(), 60_000)
+    t.equal(passes(), wanted, `${passMs} ms`)
+  }
+})
+
+t.test('a copy records for how long its writers were paused', async (t) => {
+  const { transfer, clock } = await scriptedTransfer(10)
+  t.match(await clock.wait(transfer.finish(5, 1_000), 60_000), { nodeId: 'n2', generation: 5, pauseMs: 70 })
 })
