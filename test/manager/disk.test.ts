@@ -1,5 +1,7 @@
 // Managers and nodes with little disk space: which requests are refused, who leads, where tasks go, and what a clean-up may remove.
 
+import type { IncomingMessage } from 'node:http'
+import { Readable } from 'node:stream'
 import t from 'tap'
 import { cleanUpOf } from '../../src/api/cluster-settings.ts'
 import type { DiskPressure } from '../../src/api/disk-pressure.ts'
@@ -8,7 +10,7 @@ import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { CLUSTER } from '../../src/api/settings/cluster.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { errorCode, errorMessage } from '../../src/lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { whyNode } from '../../src/manager/control/why/why-node.ts'
 import { DiskGuard, type ManagerDisk, makesStoreGrow } from '../../src/manager/disk-guard.ts'
@@ -17,8 +19,12 @@ import { explain, filtersFor, refusalOf } from '../../src/manager/placement/filt
 import { encodeNode } from '../../src/manager/render/render.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change } from '../../src/manager/store/types.ts'
+import { CleanUp } from '../../src/worker/docker/clean-up.ts'
 import { type CleanUpState, PRESSURE_AGE_MS, planCleanUp } from '../../src/worker/docker/clean-up-plan.ts'
+import { dockerOver, type EngineRequest } from '../../src/worker/docker/docker-over.ts'
+import type { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { SimulatedCluster } from '../raft/simulated-cluster.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { aConfig, aNode, aService, aTask } from '../support/objects.ts'
 
 const LOW: ManagerDisk = { kind: 'low', path: '/data', freeBytes: 12 * 2 ** 20, wantedBytes: 2 ** 27, isStalled: false }
@@ -295,4 +301,33 @@ t.test('disk pressure shortens the time only if the settings say so', (t) => {
   t.equal(removed({ underPressure: false, settings: { afterMs: undefined, onPressure: true } }), 0)
   t.equal(removed({ underPressure: true, settings: { afterMs: 1, onPressure: false }, unusedSince: new Map() }), 0)
   t.end()
+})
+
+t.test('a node looks for unused images only while its clean-up is on', async (t) => {
+  const clock = new VirtualClock()
+  const asked: string[] = []
+  const send = async ({ path }: EngineRequest): Promise<IncomingMessage> => {
+    asked.push(path)
+    return Object.assign(Readable.from([Buffer.from('[]')]), { statusCode: 200 }) as IncomingMessage
+  }
+  const engine: Pick<EngineClient, 'docker'> = {
+    docker: () => dockerOver({ send, broken: () => new CodedError('UNKNOWN', 'broken'), maxBytes: 1e6 }),
+  }
+  const cleanUp = new CleanUp({
+    engine: engine as EngineClient,
+    taskImages: () => [],
+    underPressure: () => false,
+    memory: { read: async () => undefined, write: async () => {} },
+    clock,
+    log: silentLog,
+  })
+  const stop = new AbortController()
+  const running = cleanUp.run(stop.signal)
+  await clock.advance(2 * HOUR)
+  t.equal(asked.length, 0)
+  cleanUp.set({ afterMs: HOUR, onPressure: false })
+  await clock.advance(HOUR)
+  t.match(asked[0], '/images/json')
+  stop.abort()
+  await running
 })

@@ -5,13 +5,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
-import { SystemClock } from '../../src/lib/time/clock.ts'
+import t, { type Test } from 'tap'
+import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { ContainerTracker } from '../../src/worker/docker/container-tracker.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { EngineExits } from '../../src/worker/docker/engine-exits.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
+import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
 const Labels = { [TASK_ID_LABEL]: 'task' }
 const KILLED = {
@@ -22,26 +23,30 @@ const KILLED = {
   NetworkSettings: {},
 }
 
-t.test('a kill for memory that the engine tells only in an event is the cause', async (t) => {
+/** A tracker whose engine has one container, and sends these events about it. */
+async function scripted(t: Test, clock: Clock, container: typeof KILLED, actions: readonly string[]) {
   const directory = mkdtempSync(join(tmpdir(), 'swc-tracker-'))
-  t.teardown(() => rmSync(directory, { recursive: true }))
   const socket = join(directory, 'engine.sock')
-  const events = ['oom', 'die'].map((Action) => ({ Action, Actor: { ID: KILLED.Id, Attributes: Labels } }))
+  const events = actions.map((Action) => ({ Action, Actor: { ID: container.Id, Attributes: Labels } }))
   const server = createServer(({ url = '' }, response) => {
     response.setHeader('Api-Version', '1.41')
     if (url.includes('/events')) response.write(events.map((event) => `${JSON.stringify(event)}\n`).join(''))
     else if (/\/(containers\/json|networks)/.test(url)) response.end('[]')
-    else response.end(JSON.stringify(url.includes('/containers/killed/') ? KILLED : { ApiVersion: '1.41' }))
+    else response.end(JSON.stringify(url.includes(`/containers/${container.Id}/`) ? container : { ApiVersion: '1.41' }))
+  })
+  t.teardown(() => {
+    server.closeAllConnections()
+    server.close()
+    rmSync(directory, { recursive: true })
   })
   await once(server.listen(socket), 'listening')
-  const clock = new SystemClock()
-  const engine = new EngineClient(socket)
-  const tracker = new ContainerTracker({
-    engine,
-    exits: new EngineExits(socket, clock, async () => []),
-    nodeId: 'node',
-    clock,
-  })
+  const exits = new EngineExits(socket, clock, async () => [])
+  return new ContainerTracker({ engine: new EngineClient(socket), exits, nodeId: 'node', clock })
+}
+
+t.test('a kill for memory that the engine tells only in an event is the cause', async (t) => {
+  const events = ['oom', 'die']
+  const tracker = await scripted(t, new SystemClock(), KILLED, events)
   const stop = new AbortController()
   const changes: ObservedContainer[] = []
   const onChange = (container: ObservedContainer): void => {
@@ -52,7 +57,26 @@ t.test('a kill for memory that the engine tells only in an event is the cause', 
     stop.abort()
   }
   await tracker.watch({ onChange, onLost, onList: () => {}, onGone: () => {} }, stop.signal)
-  server.closeAllConnections()
-  server.close()
   t.match(changes.at(-1), { state: 'exited', exitCode: 137, outOfMemory: { LimitBytes: 2 ** 23 } })
+})
+
+t.test('a container that awaits its first health check is inspected again only if it runs', async (t) => {
+  const nextLookMs = async (Status: string): Promise<number | undefined> => {
+    const clock = new VirtualClock()
+    const State = { ...KILLED.State, Status, Health: { Status: 'starting' } }
+    const tracker = await scripted(t, clock, { ...KILLED, State }, ['start'])
+    const stop = new AbortController()
+    let nextMs: number | undefined
+    const onChange = (): void => {
+      nextMs = clock.nextMs()
+      stop.abort()
+    }
+    const onLost = (error: unknown): void => {
+      t.error(error)
+      stop.abort()
+    }
+    await tracker.watch({ onChange, onLost, onList: () => {}, onGone: () => {} }, stop.signal)
+    return nextMs
+  }
+  t.same([await nextLookMs('running'), await nextLookMs('exited')], [2_000, undefined])
 })

@@ -13,6 +13,7 @@ import { type Behaviour, SimulatedEngine } from '../sim/machine/simulated-engine
 import { SimulatedExecutor } from '../sim/machine/simulated-executor.ts'
 import { SimulatedNetwork } from '../sim/world/network.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
+import { aNetwork } from '../support/objects.ts'
 import { FakeManager } from './fake-manager.ts'
 import { MemoryWorkerStorage } from './memory-worker-storage.ts'
 import { makeTask, type TaskFacts } from './task-factory.ts'
@@ -386,6 +387,19 @@ t.test('a task without an end point stops without a drain', async (t) => {
       ),
     'managers heard of it before it was gone',
   )
+  await stop()
+})
+
+t.test('the attached networks are those of plain containers that the managers have sent', async (t) => {
+  const { manager, startAgent, until } = world()
+  const m1 = manager('m1')
+  const attachments = ['front', 'unsent'].map((networkId) => ({ networkId, addresses: [], aliases: [] }))
+  const task = { ...makeTask({ id: 'place' }), spec: { NetworkAttachmentSpec: { ContainerID: 'probe' } }, attachments }
+  const network = (id: string): Assigned => ({ kind: 'network', network: aNetwork(id) })
+  m1.assigned = [{ kind: 'task', task }, network('front'), network('other')]
+  const { agent, stop } = startAgent([m1])
+  await until(() => agent.attachments().length === 1, 'the attachment')
+  t.same([...agent.attachedNetworks()], [['front', aNetwork('front')]])
   await stop()
 })
 

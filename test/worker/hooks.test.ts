@@ -195,3 +195,13 @@ t.test('the last output has no part of a secret, wherever frames and the limit c
     t.equal(output.text, `${'a'.repeat(492)}*** end`)
   }
 })
+
+t.test('a task without hooks stops without a request for them', async (t) => {
+  const task = makeTask({ id: 'a' })
+  const { engine, until, assign } = world(task)
+  const requests = t.capture(engine, 'runHooks', async () => {})
+  await until('running')
+  assign({ ...task, desiredState: 'shutdown' })
+  await until('shutdown')
+  t.equal(requests().length, 0)
+})

@@ -2,10 +2,11 @@
 
 import { text } from 'node:stream/consumers'
 import t from 'tap'
-import type { Site, SitesMessage } from '../../src/api/http/site.ts'
+import type { Site, SiteRoute, SitesMessage } from '../../src/api/http/site.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { proxyContainerSpec } from '../../src/worker/docker/caddy-admin.ts'
+import { underConditions } from '../../src/worker/proxy/caddy-conditions.ts'
 import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
 import { shareLimit } from '../../src/worker/proxy/caddy-handlers.ts'
 import { aboveRegex } from '../../src/worker/proxy/caddy-steps.ts'
@@ -48,6 +49,26 @@ t.test('the expressions for shares and sizes are exact', async (t) => {
     )
   }
 })
+
+t.test(
+  'a route with a guard takes a request under either reading of its query, any other only under both',
+  async (t) => {
+    const alternatives = (steps: SiteRoute['steps']) => {
+      const when = [{ kind: 'query', name: 'admin', value: '1' }] as const
+      const route: SiteRoute = {
+        scheme: 'http',
+        path: '',
+        match: 'prefix',
+        when,
+        steps,
+        backend: { serviceId: 'web', port: 80 },
+      }
+      return underConditions(route, []).map(({ match }) => match?.length)
+    }
+    t.same(alternatives([]), [1])
+    t.same(alternatives([{ kind: 'allow-hosts', hosts: ['a.test'] }]), [2])
+  },
+)
 
 t.test('a proxy gets only whole sets, is ready only with one, and a refusal is reported', async (t) => {
   const clock = new VirtualClock()

@@ -19,3 +19,7 @@ t.test('the last write is the latest file, by the earlier of its two times', asy
   t.ok(Math.abs((await lastChangeSince(directory, 0, signal))! - ctimeMs) < 1, 'no program can date a write ahead')
   t.equal(await lastChangeSince(directory, ctimeMs + 1_000, signal), undefined)
 })
+
+t.test('files that vanish before they are read are no error', async (t) => {
+  t.equal(await lastChangeSince(join(t.testdir(), 'vanished'), 0, signal), undefined)
+})
