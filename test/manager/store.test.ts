@@ -458,6 +458,18 @@ t.test('a manager whose state differs stops at the next checkpoint', async (t) =
   t.throws(() => follower.machine.apply(next), { code: 'STATE_DIVERGED' })
 })
 
+t.test('a manager compares the last 16 checkpoints, and no older one', async (t) => {
+  const machine = new StoreMachine({ store: new Store(), log: silentLog })
+  for (let at = 1; at <= 17; at++)
+    machine.apply({ index: at * CHECKPOINT_INTERVAL, data: encodeEntry(WALL_MS, undefined, []) })
+  const announce = (at: number) => () => {
+    const data = encodeEntry(WALL_MS, { index: at * CHECKPOINT_INTERVAL, hash: 'another' }, [])
+    machine.apply({ index: 17 * CHECKPOINT_INTERVAL + at, data })
+  }
+  t.doesNotThrow(announce(1))
+  t.throws(announce(2), { code: 'STATE_DIVERGED' })
+})
+
 t.test('small writes wait for the entry before them, but full entries do not', async (t) => {
   const store = new Store()
   const machine = new StoreMachine({ store, log: silentLog })
@@ -553,6 +565,21 @@ t.test('writes that are too large for one entry together get an entry each', asy
     entries.map(({ byteLength }) => byteLength <= 1024 * 1024),
     [true, true],
   )
+})
+
+t.test('writes that fill an entry to its last byte share it', async (t) => {
+  const write = (Name: string, bytes: number): Transaction => {
+    const padded = (length: number): Transaction => [
+      { kind: 'create', object: aConfig(Name, { spec: { Name, Labels: { pad: 'x'.repeat(length) } } }) },
+    ]
+    return padded(2 * bytes - encodeTransaction(padded(bytes)).byteLength)
+  }
+  const half = (1024 * 1024 - 4096) / 2 - 8
+  for (const more of [0, 1]) {
+    const { entries, proposer } = proposing()
+    await Promise.all([write('a', half), write('b', half + more)].map((one) => proposer.propose(one)))
+    t.equal(entries.length, 1 + more)
+  }
 })
 
 t.test('entries and snapshots keep format 1 until they contain a kind that older managers do not know', async (t) => {
