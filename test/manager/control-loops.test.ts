@@ -2,10 +2,13 @@
 
 import t from 'tap'
 import { holdsAddresses } from '../../src/api/object-facts.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { MAX_INGRESS_NODE_NUMBER, nextNodeNumber } from '../../src/manager/addresses/node-number.ts'
 import { serviceStatus } from '../../src/manager/control/services/services.ts'
+import type { Controller } from '../../src/manager/loop/controller.ts'
+import { ConstraintEnforcer } from '../../src/manager/orchestrator/constraint-enforcer.ts'
 import { encodeNode } from '../../src/manager/render/render.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
@@ -588,6 +591,17 @@ t.test('host-mode ports keep tasks on different nodes', async (t) => {
   const waiting = cluster.tasks('web').find((task) => task.nodeId === '')
   t.equal(waiting?.status.error, 'no suitable node (host-mode port already in use on 2 nodes)')
   await cluster.stop()
+})
+
+t.test('a task of a removed service is judged by its own constraints', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1))
+  await cluster.untilRunning('web', 1)
+  await cluster.stop()
+  await cluster.write([{ kind: 'remove', objectKind: 'service', id: 'web' }])
+  const enforcer: Controller = new ConstraintEnforcer()
+  const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(1) }
+  t.same(enforcer.reconcile(cluster.store, 'n1', context).transactions, [])
 })
 
 t.test('a task leaves a node that does not meet its constraint any more', async (t) => {

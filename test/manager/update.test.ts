@@ -4,6 +4,7 @@
 import t from 'tap'
 import { isBeforeTurn } from '../../src/api/convergence/slot-task.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { quickOrFull } from '../support/soak.ts'
@@ -754,6 +755,19 @@ t.test('a new task that would run after its update has paused does not replace t
   await cluster.untilUpdate('web', 'paused')
   await cluster.clock.advance(10_000)
   t.same(cluster.running('web').map(imageOf), ['ok:v=1'])
+  await cluster.stop()
+})
+
+t.test('a paused update lets a new task start beside an old one that is out of traffic', async (t) => {
+  const cluster = await started(1, { Order: 'start-first' }, { Labels: DEADLINE })
+  const { id, status } = cluster.running('web')[0]!
+  await cluster.setImage('web', 'ok:v=2:start=15000')
+  await cluster.clock.advance(1_000)
+  const timestamp = formatTime(cluster.clock.wallMs())
+  await cluster.write([{ kind: 'task-status', taskId: id, status: { ...status, timestamp, isNotReady: true } }])
+  await cluster.untilUpdate('web', 'paused')
+  await cluster.clock.advance(10_000)
+  t.same(cluster.running('web').map(imageOf), ['ok:v=2:start=15000'])
   await cluster.stop()
 })
 
