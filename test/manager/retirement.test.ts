@@ -72,6 +72,14 @@ t.test('a node is refused until it is drained, waits for the move and the renami
   t.equal(verdicts(c), 'go refuse go')
 })
 
+t.test('the best copy of a volume holds its node if the volume is missing on a node that is ready', async (t) => {
+  const c = await start()
+  await change(c, { copies: [copyOn('n2', 2)] })
+  t.equal(verdict(holds(c, 'n2')), 'go')
+  await change(c, { presence: 'missing' })
+  t.equal(verdict(holds(c, 'n2')), 'refuse')
+})
+
 t.test('data that no slot returns to holds no node', async (t) => {
   const nfs = { ...DATA, VolumeOptions: { DriverConfig: { Name: 'local', Options: { type: 'nfs' } } } }
   const cases: Readonly<Record<string, ServiceSpec>> = {

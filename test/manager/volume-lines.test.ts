@@ -500,6 +500,13 @@ t.test('no copy takes over if kept data has later writes', async (t) => {
   t.match(takeover(c), /volume use n3\/data.moved` starts on newer data/)
 })
 
+t.test('kept data without a lineage does not keep a copy from taking over', async (t) => {
+  const c = await lost(OLD)
+  await report(c, 'n3', { name: 'data.moved', labels: { [KEPT_LABEL]: 'data' } })
+  t.equal(c.store.volumesKeptFrom('data').length, 1)
+  t.equal(takeover(c), 'due')
+})
+
 t.test('a failover ends, and does not begin again, when diverged data turns up', async (t) => {
   const c = await lost(write(OLD))
   await c.clock.advance(300_000)
