@@ -6,6 +6,7 @@ import type { Site, SiteRoute, SitesMessage } from '../../src/api/http/site.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { proxyContainerSpec } from '../../src/worker/docker/caddy-admin.ts'
+import { parseLogLine } from '../../src/worker/proxy/caddy-access-log.ts'
 import { underConditions } from '../../src/worker/proxy/caddy-conditions.ts'
 import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
 import { shareLimit } from '../../src/worker/proxy/caddy-handlers.ts'
@@ -126,6 +127,12 @@ t.test('the access log of a Caddy that cannot write one says why it is missing',
   await t.rejects(text(stream), { code: 'NO_ACCESS_LOG', message: /Caddy before 2\.9/ })
   stop.abort()
   await ended
+})
+
+t.test('a line of the access log counts only if its time, duration and status are amounts', async (t) => {
+  const line = (duration: unknown) => JSON.stringify({ ts: 1, duration, status: 200, request: {} })
+  t.match(parseLogLine(line(0)), { duration: 0 })
+  for (const duration of [-1, '1', null, 1e11]) t.equal(parseLogLine(line(duration)), undefined, String(duration))
 })
 
 t.test("the user's GOGC comes before ours", async (t) => {

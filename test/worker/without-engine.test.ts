@@ -33,3 +33,18 @@ t.test('a task fails at once if its exit code decides nothing, or is lost', asyn
   t.equal(fateOfListener({ Condition: 'any' }, true), 'failed')
   t.equal(fateOfListener({ Condition: 'on-failure' }, false), 'failed')
 })
+
+t.test('a task whose step may run waits for the engine, unless the engine has shut down', async (t) => {
+  const status = statusOf('starting')
+  const known = {
+    taskId: 't',
+    task: aTask('t', 's'),
+    status,
+    container: undefined,
+    hasTriedStart: false,
+    hasStep: true,
+  }
+  const fate = (isShuttingDown: boolean) =>
+    outcomeWithoutEngine(known, undefined, { hasLiveRestore: false, isShuttingDown })
+  t.same([fate(false), fate(true)], ['unsettled', 'failed'])
+})
