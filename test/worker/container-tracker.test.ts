@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
+import { type Clock, SystemClock, sleep } from '../../src/lib/time/clock.ts'
 import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { ContainerTracker } from '../../src/worker/docker/container-tracker.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
@@ -79,4 +79,21 @@ t.test('a container that awaits its first health check is inspected again only i
     return nextMs
   }
   t.same([await nextLookMs('running'), await nextLookMs('exited')], [2_000, undefined])
+})
+
+t.test('the inspections of a container never overlap', async (t) => {
+  const clock = new VirtualClock()
+  const begunMs: number[] = []
+  const inspect = async () => {
+    begunMs.push(clock.nowMs())
+    await sleep(clock, 10, new AbortController().signal)
+    return { ...KILLED, State: { ...KILLED.State, Status: 'running' } }
+  }
+  const engine = { docker: () => ({ getContainer: () => ({ inspect }) }) } as unknown as EngineClient
+  const exits = new EngineExits(join(t.testdir(), 'engine.sock'), clock, async () => [])
+  const tracker = new ContainerTracker({ engine, exits, nodeId: 'node', clock })
+  const looks = [tracker.inspect(KILLED.Id), tracker.inspect(KILLED.Id)]
+  await clock.advance(15)
+  await clock.wait(Promise.all([...looks, tracker.inspect(KILLED.Id)]), 1_000)
+  t.same(begunMs, [0, 10, 20])
 })
