@@ -52,7 +52,7 @@ type Reading = 'traefik' | 'application'
  * request must not get the route with the weaker access checks. Runs the handlers if the request meets the route's conditions. The caller
  * has already matched the path, ignoring case.
  */
-function underConditions(
+export function underConditions(
   { path, match, when = [], steps, isStrict }: SiteRoute,
   handlers: readonly CaddyRoute[],
 ): readonly CaddyRoute[] {
