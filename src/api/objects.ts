@@ -355,8 +355,10 @@ export interface Attachment {
 export interface Task extends Base {
   readonly kind: 'task'
   readonly spec: TaskSpec
-  /** the service's `specVersion` when the task was created */
+  /** the service's `specVersion` when the task was created, or with `hasKeptVersion` that of the task before it */
   readonly specVersion: number
+  /** The task was created during a paused update, with the spec, labels and ports of the task before it. */
+  readonly hasKeptVersion?: true
   readonly serviceId: string
   /**
    * copies of the service's name and labels: workers do not receive services, and an orphaned task can outlive its

@@ -361,7 +361,14 @@ t.test('neither an update nor its rollback restarts a failing slot without delay
 
 t.test('losing the node of a failing task with an old spec does not add failures to the new spec', async (t) => {
   const cluster = await SmallCluster.start(keepAll)
-  await cluster.create('web', { ...failing('broken'), UpdateConfig: { Parallelism: 1, FailureAction: 'pause' } })
+  // The secret is gone, so the slot cannot keep its version during the pause.
+  const ContainerSpec = { Image: 'broken', Secrets: [{ SecretID: 'gone', SecretName: 'gone' }] }
+  const TaskTemplate = { ...failing('broken').TaskTemplate, ContainerSpec }
+  await cluster.create('web', {
+    ...failing('broken'),
+    TaskTemplate,
+    UpdateConfig: { Parallelism: 1, FailureAction: 'pause' },
+  })
   await cluster.until(
     () => last(cluster, 'web').failures === 4 && last(cluster, 'web').status.state === 'ready',
     'four',

@@ -10,6 +10,7 @@ import { formatTime } from '../../src/lib/time/clock.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
 import { routePorts } from '../../src/manager/http/service-routes.ts'
 import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { isBackingOff, startsAtMs } from '../../src/manager/tasks/restart-backoff.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
@@ -633,3 +634,143 @@ t.test(
     await cluster.stop()
   },
 )
+
+/** Pauses an update to `image`. The new version fails before an old task stops, unless it fails at its start with stop-first. */
+async function pause(cluster: SmallCluster, image: string, over: ServiceSpec = {}): Promise<void> {
+  await cluster.update('web', (last) => ({ ...last, TaskTemplate: { ContainerSpec: { Image: image } }, ...over }))
+  await cluster.untilUpdate('web', 'paused')
+  await cluster.clock.advance(10_000)
+}
+
+const createdTasks = ({ events }: SmallCluster, slot = 1): number =>
+  events.filter(({ kind, new: made }) => kind === 'create' && made?.kind === 'task' && made.slot === slot).length
+
+t.test('during a pause, a slot that the update has not reached keeps its version', async (t) => {
+  const losses: Readonly<Record<string, (cluster: SmallCluster, task: Task) => Promise<unknown>>> = {
+    crash: (cluster, task) => cluster.kill(task),
+    'lost node': (cluster, { nodeId }) => cluster.takeDown(nodeId),
+    drain: (cluster, { nodeId }) => cluster.setAvailability(nodeId, 'drain'),
+    'stop by a manager': (cluster, task) => cluster.write([updateTo({ ...task, desiredState: 'shutdown' })]),
+  }
+  for (const Order of ORDERS) {
+    for (const [image, State] of [
+      ['missing', 'paused'],
+      ['broken', 'paused'],
+      ['missing', 'rollback_paused'],
+    ] as const) {
+      for (const [loss, cause] of Object.entries(losses)) {
+        const cluster = await started(spec(3, { Order }, { RollbackConfig: { Parallelism: 1, Order } }))
+        await pause(cluster, image)
+        await cluster.changeService('web', () => ({ updateStatus: { State } }))
+        const slots = () => old(cluster).map(({ slot }) => slot)
+        const before = slots().sort((a, b) => a - b)
+        const victim = old(cluster).find(({ slot }) => slot === before[0])!
+        await cause(cluster, victim)
+        // With stop-first, a drain waits until its deadline for the replica that the update has broken.
+        await cluster.clock.advance(loss === 'drain' && image === 'broken' && Order === 'stop-first' ? 320_000 : 20_000)
+        const what = `${Order}, ${image}, ${State}, ${loss}`
+        t.same(
+          slots().sort((a, b) => a - b),
+          before,
+          what,
+        )
+        t.notOk(
+          old(cluster).some(({ id }) => id === victim.id),
+          what,
+        )
+        t.ok(createdTasks(cluster, victim.slot) < 10, what)
+        await cluster.stop()
+      }
+    }
+  }
+})
+
+t.test('during a pause, a node that returns gets the version of a global service that it had', async (t) => {
+  const cluster = await started(spec(0, {}, { Mode: { Global: {} } }))
+  await pause(cluster, 'missing')
+  for (const id of ['n1', 'n2', 'n3']) await cluster.takeDown(id)
+  await cluster.clock.advance(5_000)
+  for (const id of ['n1', 'n2', 'n3']) await cluster.bringBack(id)
+  await cluster.clock.advance(5_000)
+  t.equal(old(cluster).length, 3)
+  await cluster.stop()
+})
+
+t.test('a drain that is under way when the update pauses moves the old version', async (t) => {
+  for (const Order of ORDERS) {
+    const cluster = await onOneNode(spec(3, { Order }))
+    await cluster.setImage('web', 'missing')
+    await cluster.setAvailability('n1', 'drain')
+    await cluster.untilUpdate('web', 'paused')
+    await cluster.clock.advance(30_000)
+    t.same(
+      old(cluster).map(({ nodeId }) => nodeId),
+      ['n2', 'n2', 'n2'],
+      Order,
+    )
+    await cluster.stop()
+  }
+})
+
+t.test('a kept version has its labels and ports; a rollback leaves it alone, and an update replaces it', async (t) => {
+  const publishing = (TargetPort: number): ServiceSpec => ({
+    Labels: { port: String(TargetPort) },
+    EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort, PublishedPort: 80, PublishMode: 'host' }] },
+  })
+  const cluster = await started(spec(1, {}, publishing(80)))
+  await pause(cluster, 'missing', publishing(8080))
+  await cluster.kill(old(cluster)[0]!)
+  await cluster.clock.advance(10_000)
+  const [kept] = old(cluster)
+  t.same([kept?.serviceLabels, kept?.endpoint?.ports.map(({ TargetPort }) => TargetPort)], [{ port: '80' }, [80]])
+  await cluster.rollBack('web')
+  await cluster.untilUpdate('web', 'rollback_completed')
+  t.same(
+    serving(cluster).map(({ id }) => id),
+    [kept?.id],
+  )
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.untilUpdate('web', 'completed')
+  t.same(serving(cluster).map(imageOf), ['ok:v=2'])
+  await cluster.stop()
+})
+
+t.test('the failing successors of a drained task back off, with and without a paused update', async (t) => {
+  const login = { username: 'ann', password: 'secret', serveraddress: 'registry.example' }
+  const registryAuth = Buffer.from(JSON.stringify(login)).toString('base64')
+  const Secrets = [{ SecretID: 'gone', SecretName: 'gone' }]
+  for (const Order of ORDERS) {
+    for (const state of ['no update', 'paused', 'secret is gone', 'login for another registry']) {
+      const ContainerSpec = { Image: OLD, ...(state === 'secret is gone' && { Secrets }) }
+      const cluster = await onOneNode(spec(1, { Order }, { TaskTemplate: { ContainerSpec, RestartPolicy: {} } }))
+      if (state !== 'no update') await pause(cluster, 'missing')
+      if (state === 'login for another registry') await cluster.changeService('web', () => ({ registryAuth }))
+      const before = createdTasks(cluster)
+      cluster.rejecting.add('n2')
+      await cluster.setAvailability('n1', 'drain')
+      await cluster.clock.advance(60_000)
+      const what = `${Order}, ${state}`
+      t.ok(createdTasks(cluster) - before < 10, what)
+      t.equal(onN1(cluster).length, 1, what)
+      const successors = cluster.tasks('web').filter((task) => isLive(task) && !serves(task))
+      t.same(successors.map(imageOf), [state === 'no update' || state === 'paused' ? OLD : 'missing'], what)
+      await cluster.stop()
+    }
+  }
+})
+
+t.test('during a pause, a drain backs off on a node that meets only the new constraints', async (t) => {
+  for (const Order of ORDERS) {
+    const cluster = await onOneNode(spec(1, { Order }))
+    cluster.rejecting.add('n2')
+    const Placement = { Constraints: ['node.hostname==n2'] }
+    await pause(cluster, OLD, { TaskTemplate: { ...cluster.service('web').spec.TaskTemplate, Placement } })
+    const before = createdTasks(cluster)
+    await cluster.setAvailability('n1', 'drain')
+    await cluster.clock.advance(60_000)
+    t.ok(createdTasks(cluster) - before < 10, Order)
+    cluster.rejecting.clear()
+    await cluster.until(() => onN1(cluster).length === 0 && serving(cluster).length === 1, 'the move')
+    await cluster.stop()
+  }
+})

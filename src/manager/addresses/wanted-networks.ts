@@ -49,11 +49,8 @@ export function networksWithVip(view: StoreView, { spec }: Pick<Service, 'spec'>
 
 /** networks of the task: those of its spec, and the ingress network if its service publishes ports or has routes */
 export function networksOfTask(view: StoreView, service: Service, task: Task): readonly WantedNetwork[] {
-  return wanted(
-    view,
-    task.spec.Networks ?? [],
-    publishesIngress(service.spec.EndpointSpec) || task.httpRole !== undefined,
-  )
+  const endpoint = task.hasKeptVersion ? task.endpoint?.spec : service.spec.EndpointSpec
+  return wanted(view, task.spec.Networks ?? [], publishesIngress(endpoint) || task.httpRole !== undefined)
 }
 
 export function networkName(network: Network | undefined, id: string): string {

@@ -133,7 +133,7 @@ export class Allocator implements Controller {
       const attached = isReady && this.#attach(view, service, task, `${CREATION}${service.id}`)
       if (!attached || 'problem' in attached) return change
       const status = { ...task.status, state: 'pending', message: PENDING_MESSAGE } as const
-      return { kind: 'create', object: { ...task, ...attached, endpoint: service.endpoint ?? task.endpoint, status } }
+      return { kind: 'create', object: { ...task, ...attached, endpoint: endpointOf(service, task), status } }
     }
   }
 
@@ -349,10 +349,14 @@ function isWaiting(task: Task): boolean {
   return isNew(task) || awaitsAddresses(task)
 }
 
+function endpointOf(service: Service, task: Task): Task['endpoint'] {
+  return task.hasKeptVersion ? task.endpoint : (service.endpoint ?? task.endpoint)
+}
+
 function passOn(service: Service, task: Task, attachments: readonly Attachment[], nowMs: number): readonly Change[] {
   const status = statusAfter(task, { state: 'pending', message: PENDING_MESSAGE }, nowMs)
   const changes: readonly Change[] = [{ kind: 'task-status', taskId: task.id, status }]
-  const endpoint = service.endpoint ?? task.endpoint
+  const endpoint = endpointOf(service, task)
   const hasEndpoint = endpoint && (endpoint.ports.length > 0 || endpoint.virtualIps.length > 0)
   if (!hasEndpoint && attachments.length === 0) return changes
   return [updateTo({ ...task, endpoint, attachments }), ...changes]

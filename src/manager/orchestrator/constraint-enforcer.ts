@@ -51,8 +51,9 @@ export class ConstraintEnforcer implements Controller {
 /** Whether the node violates only constraints that an update has added. The updater then replaces the task at its own pace. */
 function awaitsUpdate(view: StoreView, task: Task, node: Node): boolean {
   const service = view.get('service', task.serviceId)
-  if (!service || serviceKind(service.spec) !== 'replicated' || !isRunning(task)) return false
+  if (!service || serviceKind(service.spec) !== 'replicated') return false
   const state = service.updateStatus?.State
+  if (!isRunning(task) && !task.hasKeptVersion) return false
   return (
     state !== 'completed' &&
     state !== 'rollback_completed' &&

@@ -7,6 +7,7 @@ import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
 import { standingTasks } from '../tasks/restart-policy.ts'
 import { hasEnded, isInvalidNode, isRunning, newest, type Slot, type StandingSlot, slotsOf } from '../tasks/slots.ts'
 import { awaitsTurn, dismiss } from './handover.ts'
+import { lastHolder } from './kept-version.ts'
 import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { stepUpdate } from './update.ts'
@@ -30,7 +31,7 @@ export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void
       if (occupied) standing.push(occupied)
       else if (!plan.isFull) {
         const origin = { kind: 'node' } as const
-        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'running', origin }))
+        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'running', origin }, lastHolder(slot)))
       }
     }
   }

@@ -7,6 +7,7 @@ import { standingTasks } from '../tasks/restart-policy.ts'
 import { replicas } from '../tasks/service-settings.ts'
 import { hasEnded, isRunning, isStarting, type Slot, type StandingSlot, slotsOf } from '../tasks/slots.ts'
 import { stepDrain } from './drain-turns.ts'
+import { lastHolder } from './kept-version.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { stepUpdate } from './update.ts'
@@ -27,7 +28,7 @@ export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): 
   const wanted = replicas(plan.service.spec)
   const { kept, surplus } = choose(plan, standing, wanted)
   removeSlots(plan, surplus)
-  const filled = addSlots(plan, standing, wanted)
+  const filled = addSlots(plan, standing, vacant, wanted)
   const unused = vacant.filter((slot) => !filled.has(slot.slot))
   forget(plan, unused)
   stepUpdate(plan, stepDrain(plan, kept), wanted)
@@ -72,17 +73,23 @@ function removeSlots(plan: ServicePlan, surplus: readonly StandingSlot[]): void 
   }
 }
 
-function addSlots(plan: ServicePlan, standing: readonly StandingSlot[], wanted: number): ReadonlySet<number> {
+function addSlots(
+  plan: ServicePlan,
+  standing: readonly StandingSlot[],
+  vacant: readonly Slot[],
+  wanted: number,
+): ReadonlySet<number> {
   const used = new Set(standing.map(({ slot }) => slot))
   const filled = new Set<number>()
   const starting = standing.filter((slot) => slot.standing.some(isStarting)).length
   if (standing.length >= wanted) return filled
+  const holders = new Map(vacant.map((one) => [one.slot, lastHolder(one)]))
   for (const slot of slotNumbers(plan)) {
     if (standing.length + filled.size >= wanted || plan.isFull) break
     if (used.has(slot) || filled.has(slot)) continue
     if (plan.isCrowded(starting + filled.size)) break
     filled.add(slot)
-    plan.add(plan.create({ slot, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } }))
+    plan.add(plan.create({ slot, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } }, holders.get(slot)))
   }
   return filled
 }

@@ -36,6 +36,7 @@ const KILL_TIMEOUT_MS = 60_000
 
 /** @returns true if the plan changes the slot; the caller must then leave the slot unchanged until the next pass */
 export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
+  if (dismissNewVersion(plan, slot)) return true
   let changed = false
   let succeeded = false
   const delayed: Task[] = []
@@ -70,23 +71,35 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
 }
 
 /**
+ * In a slot that keeps its version, stops the new tasks that do not run. Otherwise they would take the place of the old task when it ends
+ * or leaves its node.
+ * @returns whether any task is stopped
+ */
+function dismissNewVersion(plan: ServicePlan, { live }: Slot): boolean {
+  if (live.length < 2 || !live.some((task) => (serves(task) || hasEnded(task)) && plan.keepsVersion(task))) return false
+  const unwanted = live.filter((task) => !isRunning(task) && !task.hasKeptVersion && !plan.isDirty(task))
+  for (const task of unwanted) plan.add(...dismiss(plan, task))
+  return unwanted.length > 0
+}
+
+/**
  * Keeps a slot from getting several successors. The tasks in `delayed` have failed during their restart delay. Only the one whose delay
  * ends first is kept, to get a successor at that time, unless the slot already has a working task. The others are stopped.
  * @returns whether any task is stopped
  */
 function waitForOne(plan: ServicePlan, slot: Slot, delayed: readonly Task[], succeeded: boolean): boolean {
   const atMs = (task: Task) => startsAtMs(plan.service, task)
-  const [next, ...others] = delayed.filter((task) => !plan.isDirty(task)).toSorted((a, b) => atMs(a) - atMs(b))
+  const [next, ...others] = delayed.filter((task) => !plan.changesVersion(task)).toSorted((a, b) => atMs(a) - atMs(b))
   const isTaken = succeeded || slot.live.some((one) => standsInFor(plan, one))
   const superfluous = isTaken && next ? [next, ...others] : others
   for (const task of superfluous) plan.add(...plan.stop(task, 'shutdown'))
   return superfluous.length > 0
 }
 
-/** Whether the task has the current spec and runs or will run, so that the slot's other tasks need no successor. */
+/** Whether the task has the version that its slot should have and runs or will run, so that the slot's other tasks need no successor. */
 function standsInFor(plan: ServicePlan, task: Task): boolean {
   const { done, ended, lostNode } = conditionOf(plan, task)
-  return !done && !ended && !lostNode && !plan.isDirty(task)
+  return !done && !ended && !lostNode && !plan.changesVersion(task)
 }
 
 /**
@@ -123,8 +136,8 @@ function recover(plan: ServicePlan, task: Task): boolean {
 }
 
 /**
- * Stops the task and, if the restart policy allows it, creates a successor. If the service's spec has changed since the
- * task was created, the successor starts without delay, because failures of the old spec do not count. For example, a
+ * Stops the task and, if the restart policy allows it, creates a successor. If the successor gets another
+ * version, it starts without delay, because failures of the old spec do not count. For example, a
  * rollback starts at once.
  * @returns whether the task gets a successor
  */
@@ -141,21 +154,24 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
   const awaited = task.desiredState === 'ready' && plan.preparesFirst ? slot.tasks.filter((one) => !isLive(one)) : []
   const startsAtOnce =
     !followsPredecessor && startAfter === '' && ![task, ...awaited].some((one) => isStopping(plan, one))
-  const successor = plan.create({
-    slot: slot.slot,
-    nodeId: isGlobal(plan.service.spec) ? task.nodeId : '',
-    desiredState: startsAtOnce ? plan.runningState : 'ready',
-    startAfter,
-    failures,
-    followsPredecessor,
-    origin: {
-      kind: 'restart',
-      predecessorId: task.id,
-      ...inherited(plan, task, lostNode || isRetry),
-      ...((lostNode || task.status.cause?.EndedByNode) && { isAfterLostNode: true }),
-      detail: reasonOf(plan, task, lostNode),
+  const successor = plan.create(
+    {
+      slot: slot.slot,
+      nodeId: isGlobal(plan.service.spec) ? task.nodeId : '',
+      desiredState: startsAtOnce ? plan.runningState : 'ready',
+      startAfter,
+      failures,
+      followsPredecessor,
+      origin: {
+        kind: 'restart',
+        predecessorId: task.id,
+        ...inherited(plan, task, lostNode || isRetry),
+        ...((lostNode || task.status.cause?.EndedByNode) && { isAfterLostNode: true }),
+        detail: reasonOf(plan, task, lostNode),
+      },
     },
-  })
+    task,
+  )
   plan.add(successor, ...stop)
   return true
 }
@@ -165,7 +181,7 @@ function backoffAfter(
   task: Task,
   cause: 'end' | 'lost-node' | 'retry',
 ): Required<Pick<NewTask, 'failures' | 'startAfter'>> {
-  if (plan.isDirty(task)) return { failures: 0, startAfter: '' }
+  if (plan.changesVersion(task)) return { failures: 0, startAfter: '' }
   if (cause !== 'end') {
     const startAfter = cause === 'retry' && isDelayed(plan, task) ? task.startAfter : ''
     return { failures: task.failures ?? 0, startAfter }
@@ -252,7 +268,11 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
 function isSecondSuccessor(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const isAhead = (other: Task): boolean =>
     isStarting(other) && standsInFor(plan, other) && (other.desiredState !== 'ready' || isOlder(task, other))
-  return !isJob(plan.service.spec) && !plan.isDirty(task) && slot.live.some((other) => other !== task && isAhead(other))
+  return (
+    !isJob(plan.service.spec) &&
+    !plan.changesVersion(task) &&
+    slot.live.some((other) => other !== task && isAhead(other))
+  )
 }
 
 /**
@@ -312,7 +332,7 @@ function createBeside(plan: ServicePlan, task: Task, how: Pick<NewTask, 'desired
     isAfterLostNode: true,
     detail: reasonOf(plan, task, true),
   } as const
-  const failures = plan.isDirty(task) ? 0 : (task.failures ?? 0)
-  const successor = plan.create({ slot: task.slot, nodeId: '', failures, origin, ...how })
+  const failures = plan.changesVersion(task) ? 0 : (task.failures ?? 0)
+  const successor = plan.create({ slot: task.slot, nodeId: '', failures, origin, ...how }, task)
   plan.add(successor, unchanged(task))
 }

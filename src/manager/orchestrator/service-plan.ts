@@ -18,8 +18,9 @@ import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { startsFirst } from '../tasks/update-run.ts'
+import { isPaused, startsFirst } from '../tasks/update-run.ts'
 import { AwaitedPorts } from './awaited-ports.ts'
+import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import type { ServiceTies, VolumeTies } from './service-ties.ts'
 import { SuccessorRoom } from './successor-room.ts'
@@ -44,7 +45,9 @@ export class ServicePlan {
   readonly #cluster: Cluster | undefined
   readonly #random: Random
   readonly #dirty: DirtyTasks
-  readonly #ports: AwaitedPorts
+  readonly #ties: ServiceTies
+  /** by spec version */
+  readonly #ports = new Map<number, AwaitedPorts>()
   readonly #units: (readonly Change[])[] = []
   #changes = 0
   #requeueAtMs: number | undefined
@@ -67,7 +70,7 @@ export class ServicePlan {
     this.#cluster = view.cluster()
     this.#random = random
     this.#dirty = new DirtyTasks(service)
-    this.#ports = new AwaitedPorts(view, service, ties)
+    this.#ties = ties
   }
 
   node(nodeId: string): Node | undefined {
@@ -87,7 +90,7 @@ export class ServicePlan {
 
   /** Whether the task was rejected and should be retried at once on a node that has not rejected the spec yet. */
   retriesElsewhere(task: Task): boolean {
-    if (task.status.state !== 'rejected' || !isLive(task) || this.isDirty(task)) return false
+    if (task.status.state !== 'rejected' || !isLive(task) || this.changesVersion(task)) return false
     const ofSlot = this.#view.tasksOfSlot(task.serviceId, task.slot)
     return shouldRestart(this.service, task, ofSlot) && hasUntriedNode(this.#view, task, this.#volumes)
   }
@@ -147,6 +150,20 @@ export class ServicePlan {
     return isToBeRepeated(this.#view, this.service, task)
   }
 
+  /** Whether the task is outdated, but its successor gets the same version, because the update is paused (kept-version.ts). */
+  keepsVersion(task: Task): boolean {
+    const { service } = this
+    if (!isPaused(service.updateStatus?.State)) return false
+    // A copy that differs only in the placement stays a copy, even if it has landed on a node that meets the new constraints.
+    const isOld = task.hasKeptVersion ? this.#dirty.has(task, undefined) : this.isDirty(task)
+    return isOld && isRepeatable(this.#view, service, task)
+  }
+
+  /** Whether the task is outdated, and its successor gets the service's current spec. */
+  changesVersion(task: Task): boolean {
+    return this.isDirty(task) && !this.keepsVersion(task)
+  }
+
   /** A random number from 0 up to 1, to spread events over time. */
   fraction(): number {
     return this.#random.float()
@@ -194,19 +211,22 @@ export class ServicePlan {
     return isJob(this.service.spec) ? 'complete' : 'running'
   }
 
-  create(request: Omit<NewTask, 'id'>): Change {
-    const object = newTask(
-      this.service,
-      this.#cluster,
-      { id: this.newId(), index: this.#view.index, ...request },
-      this.nowMs,
-    )
-    return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.#ports.of(request.origin) }) }
+  /** @param before the task that the slot had until now; the new task gets its version if the slot keeps that */
+  create(request: Omit<NewTask, 'id'>, before?: Task): Change {
+    const kept = before && this.keepsVersion(before) ? asOfTask(this.service, before) : undefined
+    const service = kept ?? this.service
+    const task = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
+    const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
+    return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.portsFor(object) }) }
   }
 
   /** The ports on which the task is expected to listen, according to the current state. */
-  portsFor({ origin }: Task): Pick<Task, 'awaitedPorts'> {
-    return origin ? this.#ports.of(origin) : {}
+  portsFor(task: Task): Pick<Task, 'awaitedPorts'> {
+    if (!task.origin) return {}
+    const service = task.hasKeptVersion ? asOfTask(this.service, task) : this.service
+    const ports = this.#ports.get(service.specVersion) ?? new AwaitedPorts(this.#view, service, this.#ties)
+    this.#ports.set(service.specVersion, ports)
+    return ports.of(task.origin)
   }
 
   update(task: Task, change: Partial<Task>): Change {

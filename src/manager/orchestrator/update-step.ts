@@ -206,8 +206,10 @@ export class UpdateStep {
     if (clean.length === 0) return dismissed(this.#outdated(slot, dirty))
     // If the new task has lost its node or the node is drained, the restart supervisor first replaces the new task.
     if (clean.some((task) => task.nodeId !== '' && isInvalidNode(plan.node(task.nodeId)))) return []
-    // While the update is paused, the new version does not replace a task that works.
-    if (isPaused(plan.service.updateStatus?.State) && dirty.some(serves)) return dismissed(clean)
+    // While the update is paused, the new version does not replace a task that works. But a task that must leave its node needs its
+    // successor: the restart supervisor would create the next one at once.
+    const mayStay = (task: Task): boolean => serves(task) && !plan.hasLostNode(task)
+    if (isPaused(plan.service.updateStatus?.State) && dirty.some(mayStay)) return dismissed(clean)
     const runs = newest(clean.filter(isRunning))
     if (runs) {
       const stays = (task: Task): boolean =>

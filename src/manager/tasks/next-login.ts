@@ -37,6 +37,11 @@ export function loginAfterRollback(current: Service, previous: ServiceSpec, task
   return nextLogin(current, previous, keeps ? current.registryAuth : current.previousRegistryAuth)
 }
 
+/** Whether a task of an `earlier` spec may pull its image. Nodes use the service's current login, which another registry must not see. */
+export function mayUseLogin(current: Service, earlier: ServiceSpec): boolean {
+  return !hasCredentials(current.registryAuth) || opens(current, earlier)
+}
+
 function wasRefused({ specVersion }: Service, tasks: readonly Task[]): boolean {
   return tasks.some(
     (task) =>

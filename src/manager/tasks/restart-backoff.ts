@@ -47,7 +47,7 @@ export function restartDelayMs(service: Service, task: Task, failures: number, f
  * failures, for example a missing image, so the count of failures starts again.
  */
 function isRetried(service: Service | undefined, task: Task): boolean {
-  if (!service?.previousSpec || service.specVersion === task.specVersion) return false
+  if (!service?.previousSpec || service.specVersion === task.specVersion || task.hasKeptVersion) return false
   // The task's spec never became the previous one if its update did not succeed. A scale, which is no retry, leaves that update paused.
   if (task.specVersion > (service.previousSpecVersion ?? Infinity))
     return service.updateStatus?.State !== 'paused' && specsEqual(service.spec.TaskTemplate, task.spec)
