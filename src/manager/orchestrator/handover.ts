@@ -48,7 +48,7 @@ export function awaitsTurn(slot: Slot, task: Task): boolean {
 export function handOver(plan: ServicePlan, old: readonly Task[], successor: Task): readonly Change[] {
   const stops = old.flatMap((task) => plan.stop(task, 'shutdown'))
   if (!isBeforeTurn(successor)) return stops
-  // Update the awaited ports: slots that were updated earlier may have shown that the program listens on other ports.
+  // Choose again on which ports the successor must listen: new tasks of other slots may show by now that the new version uses other ones.
   return [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs), ...plan.portsFor(successor) })]
 }
 

@@ -153,7 +153,7 @@ export class ServicePlan {
   /** Whether the task is outdated, but its successor gets the same version, because the update is paused (kept-version.ts). */
   keepsVersion(task: Task): boolean {
     const { service } = this
-    if (!isPaused(service.updateStatus?.State)) return false
+    if (!isPaused(service.updateStatus?.State) || !hasFeature(this.#cluster, 'safeUpdates')) return false
     // A copy that differs only in the placement stays a copy, even if it has landed on a node that meets the new constraints.
     const isOld = task.hasKeptVersion ? this.#dirty.has(task, undefined) : this.isDirty(task)
     return isOld && isRepeatable(this.#view, service, task)
