@@ -251,9 +251,15 @@ export class ControlPort {
   #onRequest(message: IncomingMessage, response: ServerResponse): void {
     const route = this.#route(message)
     const socket = message.socket as TLSSocket
-    if (!route) return this.#answerRefusal(message, response, notServed(message))
+    if (!route) {
+      this.#answerRefusal(message, response, notServed(message))
+      return
+    }
     const admitted = this.#admit(socket, route.access)
-    if ('refusal' in admitted) return this.#answerRefusal(message, response, admitted.refusal)
+    if ('refusal' in admitted) {
+      this.#answerRefusal(message, response, admitted.refusal)
+      return
+    }
     this.#use(socket, admitted.identity, route.access)
     void this.#run(
       message,

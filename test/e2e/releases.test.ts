@@ -50,7 +50,7 @@ t.test('a plan changes nothing, and a rollback by hand brings the earlier page b
   writeFileSync(file, stackFile('v3', serving('echo v3')))
   t.match(
     (await lab.swarmctl(['stack', 'plan', '--resolve-image=never', '-c', file, 'shop'])).stdout,
-    /shop_web[^]*echo v3/,
+    /shop_web.*echo v3/s,
   )
   t.equal(await lab.page(PORT), 'v1')
   t.match(await deploy('v3', serving('echo v3')), { code: 0 })

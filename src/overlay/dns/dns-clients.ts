@@ -5,7 +5,7 @@
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { type EngineContainers } from '../driver/engine-containers.ts'
+import type { EngineContainers } from '../driver/engine-containers.ts'
 import { type EngineContainer, type EngineNames, parseLink } from '../driver/engine-names.ts'
 import { RESOLVER_ADDRESS } from '../kernel/container-resolver.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'

@@ -8,8 +8,8 @@ import type { Log } from '../../lib/log.ts'
 import { attachmentMac, containerPort } from '../records/data-plane-config.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
 import { type Commands, succeed } from './commands.ts'
-import { type ListedLink } from './host-survey.ts'
-import { type CommandResult } from './launcher.ts'
+import type { ListedLink } from './host-survey.ts'
+import type { CommandResult } from './launcher.ts'
 
 export interface Placement {
   /** The link's addresses, in CIDR notation. */

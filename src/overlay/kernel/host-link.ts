@@ -7,7 +7,7 @@ import { formatAddress, type IpFamily, parseAddress } from '../../lib/ip/cidr.ts
 import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6 } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, GUARD_CHAIN, guardChanges, USER_CHAIN } from './forward-chain.ts'
-import { type HostSurvey, type ListedLink } from './host-survey.ts'
+import type { HostSurvey, ListedLink } from './host-survey.ts'
 
 /** Runs a command that changes a firewall. Returns a list with the command's text, or an empty list if the command failed. */
 type Change = (tool: string, args: readonly string[]) => Promise<readonly string[]>

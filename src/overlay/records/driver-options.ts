@@ -2,7 +2,7 @@
 // them, and the engine's network driver in swarmd-net reads them.
 
 import { DNS_ADDRESS } from './data-plane-config.ts'
-import { type HostModePort, type LocalAttachment, type OtherNetworks } from './desired-state.ts'
+import type { HostModePort, LocalAttachment, OtherNetworks } from './desired-state.ts'
 
 /** The engine's name of swarmd's network driver. It ends in a number if several nodes share a machine. */
 export const OUR_DRIVER = /^swarmctl\d*$/

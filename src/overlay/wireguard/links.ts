@@ -3,7 +3,7 @@
 // are discarded, instead of leaving unencrypted.
 
 import type { Command } from '../kernel/commands.ts'
-import { type ListedLink } from '../kernel/host-survey.ts'
+import type { ListedLink } from '../kernel/host-survey.ts'
 import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
 import type { Tunnels } from './plan.ts'
 

@@ -1,6 +1,6 @@
 // Rejects tasks whose spec has fields that this node's engine is too old for. Such an engine would silently ignore the fields.
 
-import { type ContainerSpec, type MountSpec } from '../../api/spec.ts'
+import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
 import { taskFailed } from '../executor.ts'
 
 /** Turns `1.41` into a number for comparisons. */
