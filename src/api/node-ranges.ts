@@ -78,7 +78,7 @@ export const RESERVED_RANGES: readonly ReservedRange[] = [
   {
     field: 'ipv6Prefix',
     label: IPV6_PREFIX_LABEL,
-    summary: 'the IPv6 prefix that each node uses for its containers’ way out and for published ports',
+    summary: 'the IPv6 prefix that each node uses for its containers’ outbound traffic and for published ports',
     space: 'fd00::/8',
     prefix: 48,
     except: [],

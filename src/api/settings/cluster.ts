@@ -154,7 +154,7 @@ export const ADDRESS_RANGES = {
   }),
   nodeSubnet: row({
     label: NODE_SUBNET_LABEL,
-    help: 'the subnet that each node uses for its containers’ way out and for WireGuard',
+    help: 'the subnet that each node uses for its containers’ outbound traffic and for WireGuard',
     format: textThat(
       `an IPv4 subnet of /${NODE_SUBNET_PREFIXES.min} to /${NODE_SUBNET_PREFIXES.max} of private or shared addresses (${UNROUTED_SPACE.join(', ')})`,
       [DEFAULT_NODE_RANGES.subnet, '10.238.0.0/15'],

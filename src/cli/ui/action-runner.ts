@@ -41,7 +41,7 @@ export class ActionRunner {
   /** @returns the command's exit code */
   async run(action: PageAction, socket: PageSocket): Promise<number> {
     if (this.#running >= LIMITS.pageActions)
-      throw new CliError(`${LIMITS.pageActions} acts run already: wait until one has ended`)
+      throw new CliError(`${LIMITS.pageActions} actions run already: wait until one has ended`)
     const folder = mkdtempSync(join(this.#options.folder, 'act-'))
     this.#running++
     try {

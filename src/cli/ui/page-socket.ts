@@ -93,7 +93,7 @@ function parseAction(given: Fields): PageAction {
       return { kind, stack: name(given, 'stack'), file, ...Object.fromEntries(choices) }
     }
     default:
-      throw invalid('kind', 'an act of the page')
+      throw invalid('kind', 'an action of the page')
   }
 }
 
