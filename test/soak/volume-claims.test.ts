@@ -172,21 +172,24 @@ t.test(
   'a file that outgrows the pause is predicted and raises an alarm, and its old copy does not take over',
   async (t) => {
     t.setTimeout(900_000)
-    const labels = ['copies=1', 'copy-every=1s', 'copy-max-pause=3s', 'copy-max-age=10s', 'volumes.wait=1s']
+    const labels = ['copies=1', 'copy-every=1s', 'copy-max-pause=1s', 'copy-max-age=10s', 'volumes.wait=1s']
     const db = await new RowsService(lab, 'grown').create(n2, ...labels)
     await lab.volume('grown', ({ Copies }) => Copies.length > 0)
     const grow =
-      'dd if=/dev/zero bs=1M count=1500 | tr "\\0" x >/data/big; while :; do echo >>/data/big; usleep 100000; done'
+      'dd if=/dev/zero bs=1M count=2500 | tr "\\0" x >/data/big; while :; do echo >>/data/big; usleep 100000; done'
     await lab.until(
       'the file grows',
       async () => (await n1.swarmctl(['exec', '-d', 'grown.1', '--', 'sh', '-c', grow])).code === 0,
     )
-    const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 3s'))
+    // On a busy machine a copy fails while the file is still too small for the prediction.
+    const size = () => shell(n2, `stat -c %s ${volumeDirectory(n2, 'grown')}/big || true`)
+    await lab.until('the file has its size', async () => Number(await size()) >= 2500 * 2 ** 20)
+    const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 1s'))
     const check = await lab.until('the copy is outdated', async () => {
       const result = await n1.swarmctl(['volume', 'check'])
       return result.stderr.includes('would not take over by itself') && result
     })
-    t.match(check, { code: 1, stdout: /n2\/grown +\d+(\.\d)?s +3s/, stderr: /will probably need a longer pause/ })
+    t.match(check, { code: 1, stdout: /n2\/grown +\d+(\.\d)?s +1s/, stderr: /will probably need a longer pause/ })
     t.equal((await lab.volume('grown')).Problem?.At, failed.Problem?.At, 'no further attempt has paused the service')
     await n2.powerOff()
     await db.waitsFor(/no copy takes over by itself: the copy is older than io.swarmctl.copy-max-age allows/)
