@@ -167,8 +167,10 @@ export class Client {
   #observe({ old, new: task }: StoreEvent): void {
     if (task?.kind !== 'task' || old) return
     const before = this.#runs.get(task.origin?.predecessorId ?? '')
-    if (before?.listenMs !== undefined && !this.#isNews(before.listenMs) && this.works(before.task.id))
-      this.#replacements.add(task.id)
+    if (before?.listenMs === undefined || !this.works(before.task.id)) return
+    // Workers poll for listeners, with pauses of half the task's age.
+    const seenMs = before.listenMs + (before.listenMs - before.startMs) / 2
+    if (!this.#isNews(seenMs)) this.#replacements.add(task.id)
   }
 
   #follow(machine: SimMachine, task: Task, event: ProgramEvent): void {
