@@ -175,15 +175,14 @@ t.test(
     const labels = ['copies=1', 'copy-every=1s', 'copy-max-pause=1s', 'copy-max-age=10s', 'volumes.wait=1s']
     const db = await new RowsService(lab, 'grown').create(n2, ...labels)
     await lab.volume('grown', ({ Copies }) => Copies.length > 0)
-    const grow =
-      'dd if=/dev/zero bs=1M count=2500 | tr "\\0" x >/data/big; while :; do echo >>/data/big; usleep 100000; done'
+    // The file appears whole, because a copy that failed while it was smaller would not be predicted.
+    const data = volumeDirectory(n2, 'grown')
+    await shell(n2, `head -c 2500M /dev/zero | tr '\\0' x >${data}/../big; mv ${data}/../big ${data}`)
+    const grow = 'while :; do echo >>/data/big; usleep 100000; done'
     await lab.until(
       'the file grows',
       async () => (await n1.swarmctl(['exec', '-d', 'grown.1', '--', 'sh', '-c', grow])).code === 0,
     )
-    // On a busy machine a copy fails while the file is still too small for the prediction.
-    const size = () => shell(n2, `stat -c %s ${volumeDirectory(n2, 'grown')}/big || true`)
-    await lab.until('the file has its size', async () => Number(await size()) >= 2500 * 2 ** 20)
     const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 1s'))
     const check = await lab.until('the copy is outdated', async () => {
       const result = await n1.swarmctl(['volume', 'check'])
