@@ -1,6 +1,7 @@
 // swarmd is stopped while it waits for an engine that does not answer its request to start a container.
 
 import { readFileSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
@@ -11,6 +12,7 @@ import { tasksOf } from '../e2e/support/workload.ts'
 const WAIT_MS = 120_000
 /** A replacement's container is created at once, and started after this delay. */
 const RESTART_DELAY_NS = 30e9
+const LEAD_MS = 4_000
 
 const name = 'e2ehang'
 const dir = defaultLabDir(name)
@@ -42,6 +44,9 @@ t.test('swarmd ends by itself, and the next one finishes the task', async (t) =>
   const listed = await host.docker(['ps', '--quiet', '--filter', 'name=second'], { to: 'engine' })
   await host.docker(['kill', listed.stdout.trim()], { to: 'engine' })
   await reaches('second', 'ready')
+  // An engine that hangs for long counts as lost, and its node then starts nothing. So it must begin to hang shortly before the start.
+  const { CreatedAt } = (await tasksOf(cluster, host, 'second')).find(({ Status }) => Status.State === 'ready')!
+  await delay(Date.parse(CreatedAt) + RESTART_DELAY_NS / 1e6 - LEAD_MS - Date.now())
   host.pause('engine')
   await reaches('second', 'starting')
   await host.stopSwarmd()

@@ -6,6 +6,7 @@ import { waitFor } from './wait-for.ts'
 
 export interface TaskJson {
   readonly ID: string
+  readonly CreatedAt: string
   readonly NodeID: string
   readonly Slot: number
   readonly DesiredState: string
