@@ -8,7 +8,7 @@ import type { ObjectKind, StoreObject } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'
 import { jsonBytes, objectBytes, TASK_BYTES } from './object-size.ts'
-import type { Change, Proposer, StoreView, Transaction } from './types.ts'
+import type { Change, Proposer, StoreView } from './types.ts'
 
 export interface SizeLimit {
   readonly key: 'payloads' | 'store'
@@ -52,22 +52,21 @@ export function usedBytes(view: StoreView, { kinds }: SizeLimit): number {
 /** For users' requests: like `proposer`, but throws RESOURCE_EXHAUSTED for a transaction that would pass a limit. */
 export function sizeLimited(proposer: Proposer, view: StoreView, limits = SIZE_LIMITS): Proposer {
   // Unanswered proposals count too, so that concurrent requests do not all use the same free space.
-  const unapplied = new Set<Transaction>()
-  const growth = (transaction: Transaction, { kinds }: SizeLimit): number =>
-    transaction.reduce((sum, change) => sum + growthBytes(view, change, kinds), 0)
+  const accounts = limits.map((limit) => ({ limit, unansweredBytes: 0 }))
   return {
     propose: async (transaction) => {
-      for (const limit of limits) {
-        const wanted = growth(transaction, limit)
-        if (wanted === 0) continue
-        const used = [...unapplied].reduce((sum, other) => sum + growth(other, limit), usedBytes(view, limit))
-        if (used + wanted > limit.maxBytes) throw tooLarge(limit, used, wanted)
-      }
-      unapplied.add(transaction)
+      const wants = accounts.map((account) => {
+        const { limit, unansweredBytes } = account
+        const bytes = transaction.reduce((sum, change) => sum + growthBytes(view, change, limit.kinds), 0)
+        const used = usedBytes(view, limit) + unansweredBytes
+        if (bytes > 0 && used + bytes > limit.maxBytes) throw tooLarge(limit, used, bytes)
+        return { account, bytes }
+      })
+      for (const { account, bytes } of wants) account.unansweredBytes += bytes
       try {
         return await proposer.propose(transaction)
       } finally {
-        unapplied.delete(transaction)
+        for (const { account, bytes } of wants) account.unansweredBytes -= bytes
       }
     },
   }
