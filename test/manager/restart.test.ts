@@ -304,13 +304,15 @@ t.test('if two tasks of a slot fail before their start time, only one gets a suc
   await cluster.stop()
 })
 
-/** The times at which each slot's containers were started or failed to start. */
+/** The times at which each slot's containers were started or failed to start, without the retries of a rejected task on another node. */
 function startsOf(cluster: SmallCluster, id: string): ReadonlyMap<string, readonly number[]> {
   const starts = new Map<string, number[]>()
   cluster.store.subscribe((events) => {
     for (const { old, new: task } of events) {
       if (task?.kind !== 'task' || task.serviceId !== id || old?.kind !== 'task') continue
       if (old.status.state === task.status.state || !['starting', 'rejected'].includes(task.status.state)) continue
+      const predecessor = cluster.store.get('task', task.origin?.predecessorId ?? '')
+      if (predecessor?.isRetriedElsewhere && predecessor.nodeId !== task.nodeId) continue
       const slot = task.slot > 0 ? String(task.slot) : task.nodeId
       starts.set(slot, [...(starts.get(slot) ?? []), cluster.clock.nowMs()])
     }
@@ -348,6 +350,10 @@ t.test('neither an update nor its rollback restarts a failing slot without delay
             (times) => times.filter((at, n) => n > 0 && at - times[n - 1]! < 4_900).length,
           )
           t.ok(Math.max(...early) <= 2, `once by each spec at most, but ${early}: ${what}`)
+          const retries = cluster
+            .tasks('web')
+            .flatMap((task) => (task.isRetriedElsewhere ? [`${task.slot} ${task.nodeId}`] : []))
+          t.same(retries, [...new Set(retries)], `a slot tries each node once: ${what}`)
           if (policy.Condition === 'none') {
             const most = Math.max(...[...starts.values()].map((times) => times.length))
             t.ok(most <= 3, `the first, the update's and the rollback's, but ${most}: ${what}`)
