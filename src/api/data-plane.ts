@@ -85,6 +85,8 @@ export interface OverlayEndpoint {
   readonly serving: boolean
   /** true: the task is starting and not yet `serving`; undefined in records from older managers */
   readonly starting?: boolean
+  /** true: the task is `starting`, and its health check connects to a name of its own service */
+  readonly checksOwnName?: boolean
   /** true: the container's node is down, so other nodes close their connections to the container. undefined: the node is up. */
   readonly lost?: boolean
   /**

@@ -715,6 +715,26 @@ t.test("records say which tasks are starting, and a service's stack", async (t) 
   t.match(deriveRecord(cluster.store, { kind: 'overlay-service', id: 's1/front' }), { service: { stack: 'shop' } })
 })
 
+t.test("a starting task's record says whether its health check connects to its own service by name", async (t) => {
+  const cluster = await Dispatched.start(numbered(1))
+  const own = ['curl http://db/', 'nc -z db:5432', 'pg_isready -h db', 'check --host=shop_db', 'psql pg://me@db/x']
+  const others = ['db ping', 'pg_isready -U db', 'curl http://db2/', 'curl localhost:80/db', 'nc mydb:5432']
+  const tasks = [...own, ...others].map((command, at) => {
+    const spec = {
+      ContainerSpec: { Healthcheck: { Test: ['CMD-SHELL', command] } },
+      Networks: [{ Target: 'front', Aliases: ['db'] }],
+    }
+    const over = { spec, serviceName: 'shop_db', status: statusOf('starting') }
+    return attached(`t${at}`, 'n1', { front: [`10.0.1.1${at}/24`] }, over)
+  })
+  await cluster.write(creation(overlay('front', '10.0.1.0/24'), ...tasks))
+  const records = tasks.map(({ id }) => deriveRecord(cluster.store, { kind: 'end-point', id: `${id}/front` }))
+  t.strictSame(
+    records.map((one) => one?.kind === 'end-point' && one.endpoint.checksOwnName),
+    [...own.map(() => true), ...others.map(() => undefined)],
+  )
+})
+
 t.test('a plain container can be attached to an attachable network and detached again', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.changeNode('n1', () => ({ number: 1 }))

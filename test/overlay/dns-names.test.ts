@@ -534,6 +534,24 @@ t.test('all.tasks.NAME has the tasks that are not healthy yet, but none that sto
   t.equal(world.ask('all.tasks.other'), 'elsewhere')
 })
 
+t.test("a task that is not ready finds itself by its service's names, unless it may look for a peer", async (t) => {
+  const starting = { taskId: 'new', addresses: ['10.0.1.12'], serving: false, starting: true }
+  const world = new World(
+    service({ name: 'shop_web', aliases: ['web', 'www'], stack: 'shop', virtualIps: ['10.0.1.2'] }),
+    service({ serviceId: 's2', name: 'db', virtualIps: ['10.0.1.3'] }),
+    endpoint({}),
+    endpoint(starting),
+  )
+  t.same(world.ask('web'), ['10.0.1.2'], 'a ready task gets the virtual address')
+  world.scope = { ...world.scope, stack: 'shop', startingTaskId: 'new' }
+  for (const name of ['web', 'www', 'shop_web', 'web.front']) t.same(world.ask(name), ['10.0.1.12'], name)
+  t.same([world.ask('db'), world.ask('tasks.web')], [['10.0.1.3'], ['10.0.1.11']], 'other names stay')
+  world.set(endpoint({ taskId: 't2', slot: 2, addresses: ['10.0.1.13'] }))
+  t.same(world.ask('web'), ['10.0.1.2'], 'another replica serves')
+  world.set(endpoint({ ...starting, checksOwnName: true }))
+  t.same(world.ask('web'), ['10.0.1.12'], 'that replica must not answer its health check')
+})
+
 t.test("names on the engine's own networks come after those of the cluster, and links before both", async (t) => {
   const on = (
     networkId: string,

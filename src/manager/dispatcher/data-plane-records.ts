@@ -31,6 +31,17 @@ function isStarting(task: Task): boolean {
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
 }
 
+/** Host names in a command line: `http://api/`, `db:5432`, `-h db`, `--host=db`. */
+const HOST_NAMES = /(?:\/\/|@|\s-h ?|\s--host[= ])([\w.-]+)|(?<![\w.-])([\w.-]+):\d/g
+
+function checksOwnName({ spec, serviceName }: Task): boolean {
+  const aliases = (spec.Networks ?? []).flatMap(({ Aliases = [] }) => Aliases)
+  const command = spec.ContainerSpec?.Healthcheck?.Test?.join(' ') ?? ''
+  return [...command.matchAll(HOST_NAMES)].some(([, host, withPort]) =>
+    [serviceName, ...aliases].includes(host ?? withPort ?? ''),
+  )
+}
+
 /** The ids of the networks on which the service has a data plane record. */
 export function networksOfService(service: Service): readonly string[] {
   const ids = [
@@ -117,7 +128,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     hostname: hostnameOf(task, node),
     aliases: isAttachment(task) ? attachment.aliases : [],
     serving: isServing(task) && !lost && !isStoppedAttachment(task),
-    ...(isStarting(task) && !lost && { starting: true }),
+    ...(isStarting(task) && !lost && { starting: true, ...(checksOwnName(task) && { checksOwnName: true }) }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...(isBypassed(node) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),

@@ -27,6 +27,8 @@ export interface NameScope {
   readonly links: readonly Link[]
   /** Name of the container's stack; empty if the container is not a task of a stack. */
   readonly stack: string
+  /** Id of the container's task while it is not ready; otherwise undefined. */
+  readonly startingTaskId?: string | undefined
 }
 
 export interface Names {
@@ -73,7 +75,8 @@ function find(names: Names, scope: NameScope, name: string): Found {
 }
 
 function findOn({ cluster, engine }: Names, scope: Omit<NameScope, 'links'>, name: string): Found {
-  const found = cluster.find(scope.networkIds, name, scope.stack)
+  const itself = scope.startingTaskId && cluster.findItself(scope.startingTaskId, scope.networkIds, name, scope.stack)
+  const found = itself || cluster.find(scope.networkIds, name, scope.stack)
   if (found.kind === 'addresses' && found.addresses.length > 0) return found
   const local = engine.find(scope.engineNetworkIds, name)
   return local ? { kind: 'addresses', addresses: named(local, 0) } : found

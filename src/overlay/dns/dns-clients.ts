@@ -71,14 +71,14 @@ export class DnsClients {
   #build(names: EngineNames): Map<string, DnsClient> {
     const state = this.#options.state()
     const containers = groupBy(this.#options.locals(), (local) => local.sandbox || local.endpointId)
-    const stacks = stacksOfTasks(state)
+    const tasks = localTasks(state)
     const alike = new Map<string, DnsClient>()
     const byAddress = new Map<string, DnsClient>()
     for (const attachments of containers.values()) {
       const addresses = attachments.flatMap((local) => local.addresses.map(plainAddress))
-      const stack = addresses.map((address) => stacks.get(address)).find((one) => one !== undefined)
-      const isKnownByRecords = stack !== undefined && attachments.every(({ others }) => others === undefined)
-      const made = { ...clientOf(attachments, state, names), isKnownByRecords, stack: stack ?? '' }
+      const task = addresses.map((address) => tasks.get(address)).find((one) => one !== undefined)
+      const isKnownByRecords = task !== undefined && attachments.every(({ others }) => others === undefined)
+      const made = { ...clientOf(attachments, state, names), isKnownByRecords, stack: '', ...task }
       const key = JSON.stringify(made)
       const client = alike.get(key) ?? { ...made, answers: new Map() }
       alike.set(key, client)
@@ -88,15 +88,18 @@ export class DnsClients {
   }
 }
 
-/** The stack of each task on this node, by the task's addresses; empty for a task without a stack. */
-function stacksOfTasks({ self, endpoints, services }: DesiredState): ReadonlyMap<string, string> {
-  const stacks = new Map<string, string>()
-  for (const { nodeNumber, serviceId, networkId, addresses } of endpoints.values()) {
+type LocalTask = Pick<NameScope, 'stack' | 'startingTaskId'>
+
+/** The tasks on this node, by their addresses. */
+function localTasks({ self, endpoints, services }: DesiredState): ReadonlyMap<string, LocalTask> {
+  const tasks = new Map<string, LocalTask>()
+  for (const { taskId, nodeNumber, serviceId, networkId, addresses, starting } of endpoints.values()) {
     if (nodeNumber !== self?.number || serviceId === '') continue
     const stack = services.get(`${serviceId}/${networkId}`)?.stack ?? ''
-    for (const address of addresses) stacks.set(plainAddress(address), stack)
+    for (const address of addresses)
+      tasks.set(plainAddress(address), { stack, startingTaskId: starting ? taskId : undefined })
   }
-  return stacks
+  return tasks
 }
 
 function clientOf(

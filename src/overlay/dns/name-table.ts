@@ -129,6 +129,27 @@ export class NameTable {
   }
 
   /**
+   * Resolves a name of a starting task's own service to that task, because the service's address leads only to ready tasks, and so a health
+   * check by that name could never pass. undefined if `find` must answer: for any other name, and while another replica serves, which the
+   * task may be looking for to join it. But a health check that is known to use the name must not pass by another replica.
+   */
+  findItself(taskId: string, networkIds: readonly string[], name: string, stack: string): Found | undefined {
+    for (const networkId of networkIds) {
+      const zone = this.#zones.get(networkId)
+      const task = this.#endpoints.get(`${taskId}/${networkId}`)
+      if (!zone || !task) continue
+      const short = zone.suffix !== '' && name.endsWith(zone.suffix) ? name.slice(0, -zone.suffix.length) : name
+      const services = [...(ofStack(zone, name, stack) ?? zone.services.get(name) ?? zone.services.get(short) ?? [])]
+      if (!services.some(({ tasks }) => tasks.has(taskId))) continue
+      const hasPeer = services.some(({ tasks }) =>
+        [...tasks.values()].some(({ record }) => record.serving && !isSameSlot(record, task.record)),
+      )
+      return hasPeer && !task.record.checksOwnName ? undefined : { kind: 'addresses', addresses: task.addresses }
+    }
+    return undefined
+  }
+
+  /**
    * Returns the names of an address, such as `web.1.ID.front`. Empty: nothing has the address; `undefined`: the
    * address is outside the client's networks.
    */
@@ -292,6 +313,10 @@ function findAmong(servicesOf: (name: string) => Iterable<ServiceNode> | undefin
   const inSlot = slot === undefined ? undefined : tasksAfter(`${slot}.`)?.filter((n) => n.record.slot === Number(slot))
   if (!inSlot) return UNKNOWN
   return inSlot.length > 0 ? serving(inSlot) : NONEXISTENT
+}
+
+function isSameSlot(a: OverlayEndpoint, b: OverlayEndpoint): boolean {
+  return a.serviceId === b.serviceId && a.slot === b.slot && (a.slot > 0 || a.nodeNumber === b.nodeNumber)
 }
 
 /** The tasks that get the service's new connections. */
