@@ -24,6 +24,8 @@ export interface CanonicalOptions {
   /** Whether this file or an earlier file declares a volume with this name. */
   readonly hasVolume: (name: string) => boolean
   readonly size: StackSize
+  /** See LoadSettings. */
+  readonly isProject: boolean
 }
 
 type Change = (node: Node, options: CanonicalOptions) => Node
@@ -249,9 +251,9 @@ function profilePath(item: Node, directory: string): Node {
 
 /**
  * Converts an item of `env_file` to the long form and adds two keys. `from` is the base folder if `path` is relative.
- * `plain` is true if the item had the short form, which is only a path: then quotes in the file have no meaning.
+ * `plain` is true if the item had the short form, which is only a path: then quotes in the file have no meaning, except in a project.
  */
-function envFile(item: Node, { directory, projectDirectory }: CanonicalOptions): Node {
+function envFile(item: Node, { directory, projectDirectory, isProject }: CanonicalOptions): Node {
   const map = item.kind === 'map' ? item : undefined
   const path = map ? given(map, 'path') : item
   const written = path ? textOf(path) : ''
@@ -260,7 +262,7 @@ function envFile(item: Node, { directory, projectDirectory }: CanonicalOptions):
     from: directory,
     format: map && given(map, 'format'),
     required: map && given(map, 'required'),
-    plain: map === undefined,
+    plain: map === undefined && !isProject,
   })
 }
 
@@ -321,6 +323,7 @@ function volume(item: Node, options: CanonicalOptions): Node {
   }
   const entries = new Map(map.entries)
   entries.set('source', { keyAt: source.at, node: scalarNode(bindSource(textOf(source), item, options), source.at) })
+  if (options.isProject) entries.set('written', { keyAt: source.at, node: source })
   return { ...map, entries }
 }
 
@@ -331,9 +334,13 @@ function withTmpfsMode(item: MapNode): MapNode {
     : item
 }
 
-function shortVolume(item: Node, { warn, hasVolume }: CanonicalOptions): MapNode {
+const BIND_OPTIONS = new Set(['z', 'Z', 'cached', 'delegated', 'consistent'])
+
+function shortVolume(item: Node, { warn, hasVolume, isProject }: CanonicalOptions): MapNode {
   const { mount, unknown } = located(item, () => parseVolumeSpec(textOf(item), hasVolume))
-  for (const option of unknown)
+  // In a project, only paths of the nodes stay bind mounts. Other mounts need no SELinux label, and no option for Docker Desktop.
+  const isCopied = isProject && !isAbsolute(mount.source ?? '')
+  for (const option of unknown.filter((one) => !(isCopied && BIND_OPTIONS.has(one))))
     warn(`${place(item.at)}: ignoring option ${quote(option)} of volume ${quote(textOf(item))}`)
   const { bind, volume: options, ...rest } = mount
   return mapNode(item.at, {

@@ -29,6 +29,17 @@ export function releaseSetting({ extensions }: ComposeModel, name: 'keep_scale' 
   return settings instanceof Map && settings.get(name) === true
 }
 
+/** What a mounted path of a project counts as: files that travel with a release, data in a volume, or a path of the nodes. */
+export const MOUNT_KINDS = ['files', 'data', 'node'] as const
+export type MountKind = (typeof MOUNT_KINDS)[number]
+
+/** Reads `x-swarmctl.mounts`: the kinds that the user has chosen, by path. */
+export function chosenMountKinds({ extensions }: ComposeModel): ReadonlyMap<string, MountKind> {
+  const settings = extensions?.get(SETTINGS_KEY)
+  const mounts: unknown = settings instanceof Map ? settings.get('mounts') : undefined
+  return mounts instanceof Map ? mounts : new Map()
+}
+
 const external = choice(bool, map({ name: text }, extensible))
 
 const network = map(
@@ -132,7 +143,17 @@ export const fileShape: MapShape = map(
     secrets: dict(secret, NAME, true),
     configs: dict(config, NAME, true),
     [SETTINGS_KEY]: applied(
-      map({ rollback_on_failure: bool, keep_scale: bool }, nullable),
+      map(
+        {
+          rollback_on_failure: bool,
+          keep_scale: bool,
+          mounts: applied(
+            dict({ kind: 'scalar', types: ['string'], oneOf: MOUNT_KINDS }, /^.+$/),
+            'for `up`: [what a mounted path counts as](projects.md#mounts)',
+          ),
+        },
+        nullable,
+      ),
       'settings of [releases](../guides/deploy.md)',
     ),
     models: refused('a cluster runs no models; run a server of models as a service'),

@@ -10,6 +10,8 @@ export interface LoadOptions {
   readonly lookup: Lookup
   readonly warn: (message: string) => void
   readonly size: StackSize
+  /** See LoadSettings. */
+  readonly isProject: boolean
 }
 
 interface External {

@@ -24,6 +24,7 @@ import {
   texts,
 } from './fields.ts'
 import { loadHooks } from './hooks.ts'
+import type { Lookup } from './interpolate.ts'
 import { loadBuild } from './load-build.ts'
 import { deploy, deviceRequests } from './load-deploy.ts'
 import type { LoadOptions } from './load-objects.ts'
@@ -165,23 +166,26 @@ function envFiles(map: MapNode): readonly EnvFileModel[] | undefined {
 
 /**
  * Combines the variables of `env_file` and `environment`. `environment` takes precedence. As in docker, a variable with
- * no value or an empty value gets its value from swarmctl's environment or a `.env` file, if it is set there.
+ * no value or an empty value gets its value from swarmctl's environment or a `.env` file, if it is set there. In a project, as
+ * in Compose, an empty value stays empty, and an env file can use the variables of `environment` and of earlier env files.
  */
-function wholeEnvironment(map: MapNode, { lookup, size }: LoadOptions): Environment {
+function wholeEnvironment(map: MapNode, { lookup, size, isProject }: LoadOptions): Environment {
   const variables = new Map<string, string | null>()
   const set = (name: string, value: string | null) => {
-    variables.set(name, value === null || value === '' ? (size.counting(lookup)(name) ?? value) : value)
+    variables.set(name, value === null || (value === '' && !isProject) ? (size.counting(lookup)(name) ?? value) : value)
   }
+  const own = environment(map, 'environment')
   const fromFiles = new Map<string, string>()
+  const known: Lookup = isProject ? (name) => lookup(name) ?? own?.get(name) ?? fromFiles.get(name) : lookup
   for (const { path, from, format, isPlain, required = true, at } of envFiles(map) ?? []) {
     const whole = absolute(from, path)
     if (!required && !existsSync(whole)) continue
     const read = isPlain || format === 'raw' ? readEnvFile : readDotEnv
-    const found = located({ at }, () => read(whole, lookup, size))
+    const found = located({ at }, () => read(whole, known, size))
     for (const [name, value] of found) fromFiles.set(name, value)
   }
   for (const [name, value] of fromFiles) set(name, value)
-  for (const [name, value] of environment(map, 'environment') ?? []) set(name, value)
+  for (const [name, value] of own ?? []) set(name, value)
   return variables
 }
 
@@ -318,6 +322,7 @@ function volume(map: Node): VolumeMountModel {
   return compact<VolumeMountModel>({
     type: text(map, 'type'),
     source: text(map, 'source'),
+    written: text(map, 'written'),
     target: text(map, 'target'),
     read_only: bool(map, 'read_only'),
     consistency: text(map, 'consistency'),

@@ -30,6 +30,8 @@ export interface LoadSettings {
   readonly skipInterpolation?: boolean
   /** Whether the command builds images (--build). If not, the key `build` causes a warning. */
   readonly isBuilding?: boolean
+  /** Whether the files are read as `docker compose up` reads them, instead of as `docker stack deploy` does. */
+  readonly isProject?: boolean
 }
 
 export interface Loaded {
@@ -49,22 +51,24 @@ export function projectDirectory(files: readonly string[]): string {
 /** @throws {ComposeError | CliError} */
 export function loadCompose(files: readonly ComposeFile[], settings: LoadSettings): Loaded {
   const warnings = new Set<string>()
-  const { directory, skipInterpolation = false } = settings
+  const { directory, skipInterpolation = false, isProject = false } = settings
   const size = new StackSize()
   const options: LoadOptions = {
     lookup: variables(settings, size),
     warn: (message) => void warnings.add(message),
     size,
+    isProject,
   }
   const project = readProject(files, { directory, skipInterpolation, ...options })
   const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
   const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active])
   const model = modelOf(root, options)
   const unordered = dependencyWarnings(model.services, disabled)
-  return { model, warnings: [...useWarnings(root, fileShape, settings.isBuilding === true), ...warnings, ...unordered] }
+  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
 }
 
-function variables({ environment, envFiles, directory }: LoadSettings, size: StackSize): Lookup {
+/** The variables of a Compose file. @throws {CliError} */
+export function variables({ environment, envFiles, directory }: LoadSettings, size: StackSize): Lookup {
   const own: Lookup = (name) => (Object.hasOwn(environment, name) ? environment[name] : undefined)
   const implied = join(directory, '.env')
   const paths = envFiles.length > 0 ? envFiles : existsSync(implied) ? [implied] : []

@@ -21,6 +21,8 @@ export interface PortModel {
 export interface VolumeMountModel {
   readonly type?: string
   readonly source?: string
+  /** The source of a bind mount as the file writes it, such as `./data`. Only `up` records it. */
+  readonly written?: string
   readonly target?: string
   readonly read_only?: boolean
   readonly consistency?: string

@@ -34,6 +34,8 @@ export interface ProjectSettings {
   readonly warn: (message: string) => void
   readonly skipInterpolation: boolean
   readonly size: StackSize
+  /** See LoadSettings. */
+  readonly isProject: boolean
 }
 
 /** The base folder and the variables of a file. Included files can have their own. */
@@ -79,7 +81,7 @@ class Project {
 
   /** @param earlier the merged tree of the files before this one */
   #tree(file: ComposeFile, { directory, lookup }: Scope, earlier?: MapNode): MapNode {
-    const { warn, skipInterpolation, directory: projectDirectory, size } = this.#settings
+    const { warn, skipInterpolation, directory: projectDirectory, size, isProject } = this.#settings
     if (++this.#count > LIMITS.stackFiles) {
       throw new CliError(`${file.name}: more than ${LIMITS.stackFiles} files are included or extended`)
     }
@@ -95,7 +97,7 @@ class Project {
     validate(filled, fileShape)
     const hasVolume = (name: string) =>
       [parsed.root, earlier].some((root) => mapIn(root, 'volumes')?.entries.has(name) ?? false)
-    const options = { directory, projectDirectory, lookup: size.counting(lookup), warn, hasVolume, size }
+    const options = { directory, projectDirectory, lookup: size.counting(lookup), warn, hasVolume, size, isProject }
     return canonical(filled.kind === 'map' ? filled : parsed.root, fileShape, options)
   }
 

@@ -208,14 +208,23 @@ function reasons(found: readonly Found[]): string {
   return [...new Set(found.map(({ key, reason }) => `${key}: ${reason}`))].sort().join('\n\n')
 }
 
+/** The keys that `stack deploy` ignores, and that mean with `up` what they mean in Compose. */
+const OF_PROJECTS = /^(?:name|services\..+\.(?:container_name|links|expose))$/
+
 /**
  * Returns docker's warnings about unsupported and deprecated keys, and swarmctl's own warnings about all other ignored
  * keys.
  */
-export function useWarnings(root: MapNode, shape: Shape, isBuilding: boolean): readonly string[] {
+export function useWarnings(
+  root: MapNode,
+  shape: Shape,
+  { isBuilding = false, isProject = false }: { readonly isBuilding?: boolean; readonly isProject?: boolean },
+): readonly string[] {
   // Without --build, one warning covers all of `build`. With --build, each ignored key gets its own warning.
   const unsaid = isBuilding ? /^services\..+\.build$/ : /^services\..+\.build\.(?:provenance|sbom|isolation|tags)$/
-  const found = findUses(root, shape, '').filter(({ entry, path }) => !isNull(entry.node) && !unsaid.test(path))
+  const found = findUses(root, shape, '').filter(
+    ({ entry, path }) => !isNull(entry.node) && !unsaid.test(path) && !(isProject && OF_PROJECTS.test(path)),
+  )
   const unsupported = [...new Set(found.filter(({ use }) => use === 'unsupported').map(({ key }) => key))].sort()
   const deprecated = found.filter(({ use }) => use === 'deprecated')
   const ignored = found.filter(({ use }) => use === 'ignored')

@@ -45,16 +45,7 @@ export async function readCompose(
 ): Promise<ComposeModel> {
   const names = csvValues(flags, 'compose-file')
   if (names.length === 0) throw new CliError('specify a Compose file (with --compose-file)')
-  if (names.length > LIMITS.stackFiles) throw new CliError(`more than ${LIMITS.stackFiles} Compose files`)
-  const files: ComposeFile[] = []
-  for (const name of names) {
-    files.push(
-      name === '-'
-        ? { name: 'stdin', text: await readStdin(context) }
-        : { name, text: orExplain(() => readText(name, isOnlyInYamlComments)), path: resolve(name) },
-    )
-  }
-  const { model, warnings } = loadCompose(files, {
+  const { model, warnings } = loadCompose(await readComposeFiles(context, names), {
     directory: projectDirectory(names),
     environment: context.environment,
     envFiles: csvValues(flags, 'env-file'),
@@ -64,6 +55,20 @@ export async function readCompose(
   })
   for (const warning of warnings) onWarning(warning)
   return model
+}
+
+/** `-` is standard input. @throws {CliError} */
+export async function readComposeFiles(context: Context, names: readonly string[]): Promise<readonly ComposeFile[]> {
+  if (names.length > LIMITS.stackFiles) throw new CliError(`more than ${LIMITS.stackFiles} Compose files`)
+  const files: ComposeFile[] = []
+  for (const name of names) {
+    files.push(
+      name === '-'
+        ? { name: 'stdin', text: await readStdin(context) }
+        : { name, text: orExplain(() => readText(name, isOnlyInYamlComments)), path: resolve(name) },
+    )
+  }
+  return files
 }
 
 /** @throws {CliError} if a service has no image or an invalid image reference */

@@ -8,6 +8,7 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
 import { releaseSetting } from '../../compose/compose-keys.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
+import type { ComposeModel } from '../../compose/model.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
 import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -30,17 +31,29 @@ import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
-import { releaseFlags } from './release/release-flags.ts'
+import { type ReleaseFlags, releaseFlags } from './release/release-flags.ts'
 import { checkStackName, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 
-interface Prepared {
+export interface Prepared {
   readonly stack: string
   readonly desired: DesiredStack
   readonly plan: StackPlan
   readonly warnings: ReadonlyMap<string, string>
   /** sends the images of --build to the nodes */
   readonly sendImages: () => Promise<void>
+}
+
+/** Loaded Compose files, and the stack that they are for. */
+export interface StackSource {
+  readonly stack: string
+  /** the services to deploy; empty: all */
+  readonly only: readonly string[]
+  readonly files: ComposeModel
+  /** what the files have and a deployment ignores */
+  readonly warnings: readonly string[]
+  /** adds what Compose's model has no keys for */
+  readonly complete?: (desired: DesiredStack) => DesiredStack
 }
 
 export async function deployStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
@@ -51,11 +64,21 @@ export async function deployStack(context: Context, flags: Flags, operands: read
     file === undefined
       ? await prepare(context, client, flags, operands)
       : await asPlanned(context, client, flags, operands, file)
+  await deployPrepared(context, flags, prepared, asked)
+}
+
+export async function deployPrepared(
+  context: Context,
+  flags: Flags,
+  prepared: Prepared,
+  asked: ReleaseFlags,
+): Promise<void> {
+  const client = await context.client()
   const { stack, desired, plan, warnings } = prepared
   const choice: ReleaseChoice = {
     ...asked,
     rollsBackOnFailure: switchOr(flags, 'rollback-on-failure', desired.rollsBackOnFailure),
-    isPlanFixed: file !== undefined,
+    isPlanFixed: flags.changed('plan'),
     sendAuth: flags.on('with-registry-auth'),
     told: new Set(plan.Warnings),
     warnings,
@@ -75,15 +98,21 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
     throw new CliError(`invalid format ${quote(format)}: must be text or json`)
   const client = await context.client()
   const prepared = await prepare(context, client, flags, operands)
-  const { desired, plan, warnings } = prepared
-  await releasesFor(context, prepared, { message: '', rollsBackOnFailure: desired.rollsBackOnFailure === true })
-  for (const warning of [...(plan.Warnings ?? []), ...warnings.values()]) context.stderr.write(`${warning}\n`)
+  const { desired, plan } = prepared
+  await reviewPlan(context, prepared)
   const out = flags.maybe('out')
   if (out !== undefined) await writePlan(out, { desired, plan })
   if (!flags.on('quiet')) {
     context.stdout.write(format === 'json' ? `${JSON.stringify(plan, undefined, 2)}\n` : planText(plan))
   }
   if (hasChanges(plan)) throw new CliError('', CHANGES_EXIT_CODE)
+}
+
+/** Prints the warnings of a deployment that does not take place. @throws {CliError} if the cluster cannot deploy it */
+export async function reviewPlan(context: Context, prepared: Prepared): Promise<void> {
+  const { desired, plan, warnings } = prepared
+  await releasesFor(context, prepared, { message: '', rollsBackOnFailure: desired.rollsBackOnFailure === true })
+  for (const warning of [...(plan.Warnings ?? []), ...warnings.values()]) context.stderr.write(`${warning}\n`)
 }
 
 async function prepare(
@@ -95,10 +124,24 @@ async function prepare(
   const [stack = '', ...only] = operands
   if (stack === '') throw new CliError('a STACK is required without --plan')
   checkStackName(stack)
+  const warnings: string[] = []
+  const onWarning = (text: string) => void warnings.push(text)
+  const files = await readCompose(context, flags, { onWarning, isBuilding: flags.on('build') })
+  return await prepareStack(context, client, flags, { stack, only, files, warnings })
+}
+
+/** Checks, builds and plans. Nothing changes in the cluster. */
+export async function prepareStack(
+  context: Context,
+  client: ApiClient,
+  flags: Flags,
+  source: StackSource,
+): Promise<Prepared> {
+  const { stack, only, files, complete = (desired) => desired } = source
   const isStrict = flags.on('strict')
   const left: string[] = []
   const onWarning = (text: string) => void (isStrict ? left.push(text) : context.stderr.write(`${text}\n`))
-  const files = await readCompose(context, flags, { onWarning, isBuilding: flags.on('build') })
+  for (const text of source.warnings) onWarning(text)
   const model = await modelToDeploy(flags, stack, files)
   checkImages(model)
   const choice = imageChoice(flags)
@@ -108,7 +151,7 @@ async function prepare(
   const existing = new Set(
     hasDependencies ? (await stackServices(client, stack)).map(({ Spec }) => Spec.Name ?? '') : [],
   )
-  const asked = desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale })
+  const asked = complete(desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale }))
   for (const text of skippedJobWarnings(model, only)) context.stderr.write(`${text}\n`)
   const info = await requireManager(client)
   const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
