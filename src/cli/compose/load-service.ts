@@ -134,6 +134,7 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
     userns_mode: text(map, 'userns_mode'),
     uts: text(map, 'uts'),
     volumes: itemsIn(map, 'volumes')?.map(volume),
+    volumes_from: texts(map, 'volumes_from'),
     working_dir: text(map, 'working_dir'),
     extensions: extensions(map),
     at: map.at,

@@ -225,6 +225,9 @@ export interface ServiceModel {
   /** A size as written in the file, or "-1" for no limit. */
   readonly memswap_limit?: string
   readonly network_mode?: string
+  /** The key of the service whose network this one shares. Only `withSharing` sets it. */
+  readonly joins?: string
+  readonly volumes_from?: Texts
   /** The service's settings for each network, by the network's key in the file; null if it has no settings for that network. */
   readonly networks?: ReadonlyMap<string, ServiceNetworkModel | null>
   readonly oom_kill_disable?: boolean

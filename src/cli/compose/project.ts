@@ -88,7 +88,7 @@ class Project {
     const parsed = parseYaml(file.text, file.name)
     size.addTree(parsed.root)
     for (const warning of parsed.warnings) warn(warning)
-    refuseForbidden(findUses(parsed.root, fileShape, ''))
+    refuseForbidden(findUses(parsed.root, fileShape, ''), isProject)
     const filled = skipInterpolation
       ? parsed.root
       : interpolate(parsed.root, fileShape, '', size.counting(lookup), (name) =>

@@ -99,7 +99,8 @@ export const applied = (shape: Shape, how = ''): Row => ({ use: 'applied', shape
 export const unsupported = (shape: Shape, reason: string): Row => ({ use: 'unsupported', shape, reason })
 export const deprecated = (shape: Shape, reason: string): Row => ({ use: 'deprecated', shape, reason })
 export const ignored = (shape: Shape, reason: string): Row => ({ use: 'ignored', shape, reason })
-export const forbidden = (reason: string): Row => ({ use: 'forbidden', shape: any, reason })
+/** @param shape the key's shape, if `up` accepts it */
+export const forbidden = (reason: string, shape: Shape = any): Row => ({ use: 'forbidden', shape, reason })
 export const refused = (reason: string): Row => ({ use: 'refused', shape: any, reason })
 
 /**

@@ -84,7 +84,8 @@ function checkMap(node: MapNode, shape: MapShape, path: readonly string[]): read
     .map((key) => ({ path, text: `${key} is required`, isType: false, at: node.at }))
   const inside = [...node.entries].flatMap(([key, { keyAt, node: value }]) => {
     const row = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined
-    if (row && row.use !== 'refused' && row.use !== 'forbidden') return check(value, row.shape, [...path, key])
+    if (row && row.use !== 'refused' && (row.use !== 'forbidden' || row.shape.kind !== 'any'))
+      return check(value, row.shape, [...path, key])
     if (!row && (shape.isOpen || (shape.hasExtensions && key.startsWith('x-')))) return []
     return [{ path, text: notAllowed(key, row, shape), isType: false, at: keyAt }]
   })
@@ -197,8 +198,8 @@ export function findUses(node: Node, shape: Shape | undefined, path: string): re
 }
 
 /** @throws {ComposeError} with Docker's text */
-export function refuseForbidden(found: readonly Found[]): void {
-  const forbidden = found.filter(({ use }) => use === 'forbidden')
+export function refuseForbidden(found: readonly Found[], isProject: boolean): void {
+  const forbidden = found.filter(({ use, path }) => use === 'forbidden' && !(isProject && OF_PROJECTS.test(path)))
   const first = forbidden[0]
   if (!first) return
   throw new ComposeError(first.entry.keyAt, `compose file contains unsupported options:\n\n${reasons(forbidden)}\n`)
@@ -208,8 +209,8 @@ function reasons(found: readonly Found[]): string {
   return [...new Set(found.map(({ key, reason }) => `${key}: ${reason}`))].sort().join('\n\n')
 }
 
-/** The keys that `stack deploy` ignores, and that mean with `up` what they mean in Compose. */
-const OF_PROJECTS = /^(?:name|services\..+\.(?:container_name|links|expose))$/
+/** The keys that `stack deploy` ignores or refuses, and that mean with `up` what they mean in Compose. */
+const OF_PROJECTS = /^(?:name|services\..+\.(?:container_name|links|expose|volumes_from))$/
 
 /**
  * Returns docker's warnings about unsupported and deprecated keys, and swarmctl's own warnings about all other ignored

@@ -55,7 +55,7 @@ function anything(value: unknown): YamlValue {
  * Keys of the Compose Specification that docker's loader does not know. A key with `!` is written even if its value is 0, false or empty.
  */
 const BEYOND_DOCKER =
-  'annotations blkio_config cgroup cpu_count! cpu_percent! cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares! cpus cpuset device_cgroup_rules dns_opt gpus group_add mem_limit mem_reservation mem_swappiness! memswap_limit oom_kill_disable pids_limit! platform post_start pre_start pre_stop profiles pull_policy runtime scale! storage_opt uts'
+  'annotations blkio_config cgroup cpu_count! cpu_percent! cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares! cpus cpuset device_cgroup_rules dns_opt gpus group_add mem_limit mem_reservation mem_swappiness! memswap_limit oom_kill_disable pids_limit! platform post_start pre_start pre_stop profiles pull_policy runtime scale! storage_opt uts volumes_from'
 
 /**
  * The keys of a service in the order in which they are written. A key with `!` is written even if its value is 0, false
