@@ -3,6 +3,7 @@
 // plans itself.
 
 import { storedServiceSpec } from '../api/defaults.ts'
+import { PROJECT_PATH_LABEL } from '../api/project-files.ts'
 import type { ConfigReference, Labels, SecretReference, ServiceSpec } from '../api/spec.ts'
 import { diffSpecs } from '../api/spec-diff.ts'
 import { specsEqual } from '../api/spec-equality.ts'
@@ -215,8 +216,8 @@ export function payloadLabels(wanted: Pick<WantedPayload, 'Name' | 'Labels'>, na
 }
 
 /**
- * Plans the removal of secrets or configs that no service uses. Replaced versions are always removed, other objects of
- * the stack only with `Prune`.
+ * Plans the removal of secrets or configs that no service uses. Replaced versions and project files are always removed,
+ * other objects of the stack only with `Prune`.
  */
 function planRemovals(
   kind: 'secret' | 'config',
@@ -230,7 +231,8 @@ function planRemovals(
   return current
     .filter(({ ID, Labels: labels, Name }) => {
       if (!isOf(labels, stack) || kept.has(ID) || used.has(ID)) return false
-      return wanted.Prune || names.has(labels?.[VERSION_OF_LABEL] ?? Name)
+      const isProjectFile = stack !== ANY_STACK && labels?.[PROJECT_PATH_LABEL] !== undefined
+      return wanted.Prune || isProjectFile || names.has(labels?.[VERSION_OF_LABEL] ?? Name)
     })
     .map((each) => ({ ...target(kind, each.Name, each.ID, each.Version), Action: 'remove', Changes: [] }))
 }

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { firstOutput } from '../../lab/first-output.ts'
+import { encodePack } from '../../src/api/file-pack.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec, TaskSpec } from '../../src/api/spec.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
@@ -344,6 +345,30 @@ t.test('secrets and configs are files in memory with the requested owner and mod
     'as {{it}} is',
     'read-only',
   ])
+  t.strictSame(readdirSync(join(engine.execRoot, 'task-files')), [])
+})
+
+t.test('project files keep their owners and modes, can be run, and are writable on request', async (t) => {
+  const owner = { uid: 1000, gid: 1001 }
+  const pack = String(
+    encodePack([
+      { kind: 'folder', path: '', mode: 0o750, ...owner },
+      { kind: 'link', path: 'link', mode: 0o777, ...owner, target: 'run.sh' },
+      { kind: 'file', path: 'run.sh', mode: 0o700, ...owner, content: Buffer.from('#!/bin/sh\necho runs\n') },
+    ]),
+  )
+  const Secrets = ['ro', 'rw'].flatMap((access) =>
+    [2, 1].map((part) => ({
+      SecretID: `s${part}`,
+      SecretName: 'conf',
+      File: { Name: `files:${part}/2:${access}:/${access}` },
+    })),
+  )
+  const script =
+    'stat -c "%n %u:%g %a" /ro /ro/run.sh; /rw/link; chown -R 5:5 /rw && touch /rw/new && echo writable; touch /ro/new 2>/dev/null || echo read-only'
+  const secrets = [makeSecret('s1', pack.slice(0, 50)), makeSecret('s2', pack.slice(50))]
+  const output = await runToEnd(taskOf(shell(script, { Secrets })), { secrets })
+  t.equal(output, '/ro 1000:1001 750\n/ro/run.sh 1000:1001 700\nruns\nwritable\nread-only\n')
   t.strictSame(readdirSync(join(engine.execRoot, 'task-files')), [])
 })
 

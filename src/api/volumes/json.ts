@@ -1,6 +1,6 @@
 // The answers of `/swarmd/volumes`. Names are in Docker's style, and times in RFC 3339.
 
-import type { Labels } from '../spec.ts'
+import type { Labels, ServiceSpec } from '../spec.ts'
 
 export interface VolumeJson {
   readonly ID: string
@@ -81,10 +81,28 @@ export interface VolumeUseJson {
   readonly Replaced: readonly string[]
 }
 
+/** The body of `POST /swarmd/volume-fills`. */
+export interface VolumeFillsRequest {
+  /** the volumes for which the client has data */
+  readonly Names?: readonly string[]
+  /** the services that it is about to deploy */
+  readonly Services?: readonly ServiceSpec[]
+}
+
+/** One entry of the answer: a volume to fill on a node, and to claim there for `Slots`. */
+export interface VolumeFillJson {
+  readonly Name: string
+  readonly NodeID: string
+  readonly Node: string
+  /** true if the node has the data already, so that only the claims are missing */
+  readonly IsFilled: boolean
+  readonly Slots: NonNullable<VolumeClaimJson['Slots']>
+}
+
 /** The body of `POST /swarmd/volume-claims`. */
 export interface VolumeClaimJson {
   readonly Name?: string
-  /** the host name of the volume's node, which need not have joined the cluster yet */
+  /** the id or host name of the volume's node, which need not have joined the cluster yet */
   readonly Node?: string
   readonly Slots?: readonly { readonly Service?: string; readonly Slot?: number }[]
 }

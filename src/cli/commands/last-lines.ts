@@ -2,6 +2,7 @@
 
 import type { TaskJson } from '../../api/docker-json.ts'
 import { causeLine, plainOutput } from '../../api/observe/task-cause.ts'
+import { maskedSecretIds } from '../../api/project-files.ts'
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -78,7 +79,7 @@ async function read(context: Context, id: string): Promise<Found> {
     const masked = actions.includes('deploy') ? '1' : undefined
     // Log lines end up in CI logs, so secrets in them must be masked. Users with a role below deployer may not ask for masking, because it
     // would reveal which words are secrets. These users therefore get no lines from a task that has secrets.
-    if (!masked && task.Spec?.ContainerSpec?.Secrets?.length) return { task, log: '', isWithheld: true }
+    if (!masked && maskedSecretIds(task.Spec?.ContainerSpec).length > 0) return { task, log: '', isWithheld: true }
     const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })
     let bytes = 0

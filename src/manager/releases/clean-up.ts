@@ -3,6 +3,7 @@
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Release } from '../../api/objects.ts'
+import { PROJECT_PATH_LABEL } from '../../api/project-files.ts'
 import type { CleanedObject } from '../../api/releases/records.ts'
 import { STACK_LABEL, type StackPlan, VERSION_OF_LABEL, type WantedStack } from '../../api/stack-plan.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
@@ -22,7 +23,10 @@ const KINDS = ['secret', 'config', 'network'] as const
 const REMOVALS_PER_TRANSACTION = 80
 const REASON_CHARACTERS = 200
 
-/** The ids for `DeployRequest.CleanUp`, oldest first: replaced versions and, with `Prune`, all objects that are not in the files. */
+/**
+ * The ids for `DeployRequest.CleanUp`, oldest first: replaced versions, project files that are no longer mounted and, with `Prune`, all
+ * objects that are not in the files.
+ */
 export function surplusObjects(view: StoreView, wanted: WantedStack, { Stack, Actions }: StackPlan): readonly string[] {
   const stays = new Set(Actions.flatMap(({ Action, ID }) => (Action === 'remove' ? [] : (ID ?? []))))
   const named = new Set([
@@ -31,7 +35,12 @@ export function surplusObjects(view: StoreView, wanted: WantedStack, { Stack, Ac
   ])
   return KINDS.flatMap((kind): readonly StackObject[] => view.list(kind))
     .filter(({ id, spec }) => spec.Labels?.[STACK_LABEL] === Stack && !stays.has(id))
-    .filter(({ kind, spec }) => wanted.Prune || named.has(`${kind}/${spec.Labels?.[VERSION_OF_LABEL] ?? spec.Name}`))
+    .filter(
+      ({ kind, spec }) =>
+        wanted.Prune ||
+        spec.Labels?.[PROJECT_PATH_LABEL] !== undefined ||
+        named.has(`${kind}/${spec.Labels?.[VERSION_OF_LABEL] ?? spec.Name}`),
+    )
     .sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
     .slice(0, LIMITS.cleanedObjects)
     .map(({ id }) => id)

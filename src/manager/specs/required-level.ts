@@ -3,6 +3,7 @@
 
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster } from '../../api/objects.ts'
+import { hasProjectFiles } from '../../api/project-files.ts'
 import { hasSecretVariables } from '../../api/secret-variables.ts'
 import { labelsOfService, levelFor, type ScopedLabels } from '../../api/settings/needs.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
@@ -23,6 +24,8 @@ export function requireServiceLabelLevels(view: StoreView, wanted: ServiceSpec, 
     !hasSecretVariables(stored?.TaskTemplate?.ContainerSpec)
   )
     requireLevel(cluster, LEVELS.secretVariables, 'a secret as a variable')
+  if (hasProjectFiles(wanted.TaskTemplate?.ContainerSpec) && !hasProjectFiles(stored?.TaskTemplate?.ContainerSpec))
+    requireLevel(cluster, LEVELS.releaseObjects, 'a mount of project files')
 }
 
 function requireLevels(cluster: Cluster, wanted: readonly ScopedLabels[], stored: readonly ScopedLabels[]): void {

@@ -4,6 +4,7 @@
 import { constants } from 'node:os'
 import { isVolumeName } from '../../api/data-mounts.ts'
 import { LIMITS } from '../../api/limits.ts'
+import { packedMountsProblem } from '../../api/project-files.ts'
 import { variableOf, variableTargetProblem, variableValueProblem } from '../../api/secret-variables.ts'
 import type { ContainerSpec, MountSpec, SecretReference, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
@@ -34,6 +35,7 @@ function problemsOf(view: StoreView, spec: ServiceSpec): readonly string[] {
     ...Mounts.flatMap((mount) => [targetProblem(mount) ?? [], sourceProblem(view, mount) ?? []].flat()),
     ...sizeProblems(view, container),
     ...Secrets.flatMap((reference) => variableProblem(view, reference) ?? []),
+    ...[packedMountsProblem(container) ?? []].flat(),
   ]
 }
 

@@ -4,6 +4,7 @@
 import { stepContainer } from '../../api/hooks/step-container.ts'
 import { type CommandHook, commandHooks, replicaSteps } from '../../api/hooks/task-hooks.ts'
 import { taskName } from '../../api/objects.ts'
+import { maskedSecretIds } from '../../api/project-files.ts'
 import { ENDPOINT_PORTS_KEY } from '../../overlay/records/driver-options.ts'
 import type { ResolvedTask } from '../executor.ts'
 import { type ContainerBody, type ContainerBodyOptions, containerBody, NODE_ID_LABEL } from './container-body.ts'
@@ -81,8 +82,8 @@ export function hookPlan(
     pre_start: steps,
     post_start: commandHooks('post_start', task.serviceLabels),
     pre_stop: commandHooks('pre_stop', task.serviceLabels),
-    hidden: [...resolved.secrets.values()]
-      .map(({ spec }) => Buffer.from(spec.Data ?? '', 'base64').toString())
+    hidden: maskedSecretIds(task.spec.ContainerSpec)
+      .map((id) => Buffer.from(resolved.secrets.get(id)?.spec.Data ?? '', 'base64').toString())
       .concat([...(options.secretVariables?.values() ?? [])]),
   }
 }

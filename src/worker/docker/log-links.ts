@@ -9,6 +9,7 @@ import type Docker from 'dockerode'
 import type { LogOrigin } from '../../api/logs/kept-logs.ts'
 import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
 import type { Task } from '../../api/objects.ts'
+import { maskedSecretIds } from '../../api/project-files.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -168,6 +169,6 @@ export interface LogSafeguards {
 }
 
 export function originOf({ id, serviceId, serviceName, slot, serviceLabels, jobIteration, spec }: Task): LogOrigin {
-  const secretIds = (spec.ContainerSpec?.Secrets ?? []).map(({ SecretID = '' }) => SecretID)
+  const secretIds = maskedSecretIds(spec.ContainerSpec)
   return { taskId: id, serviceId, serviceName, slot, stack: serviceLabels[STACK_LABEL], jobIteration, secretIds }
 }

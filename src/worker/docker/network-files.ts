@@ -3,6 +3,7 @@
 import { appendFile, chown, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { packedTargetOf } from '../../api/project-files.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { formatAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { extraHosts, type FileMount } from './container-body.ts'
@@ -45,7 +46,9 @@ export class NetworkFiles {
     { rootUid, rootGid }: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
   ): Promise<readonly FileMount[]> {
     if (networks.nameServer === undefined) return [] // without an overlay, the engine's own file is right
-    const files = [...(spec.Configs ?? []), ...(spec.Secrets ?? [])].map(({ File }) => File?.Name)
+    const files = [...(spec.Configs ?? []), ...(spec.Secrets ?? [])].map(
+      (one) => packedTargetOf(one)?.path ?? one.File?.Name,
+    )
     if ([...files, ...(spec.Mounts ?? []).map(({ Target }) => Target)].includes(HOSTS)) return []
     const source = await this.name(taskId, spec, networks, spec.Hostname ?? '')
     await chown(source, rootUid, rootGid)

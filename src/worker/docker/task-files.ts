@@ -5,6 +5,8 @@ import { execFile } from 'node:child_process'
 import { chmod, chown, mkdir, readdir, readFile, rename, rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { decodePack } from '../../api/file-pack.ts'
+import { packedMounts, packedMountsProblem, packedTargetOf } from '../../api/project-files.ts'
 import { variableOf, variableValue, variableValueProblem } from '../../api/secret-variables.ts'
 import type { ContainerSpec, Driver, FileTarget, SecretReference } from '../../api/spec.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
@@ -13,9 +15,12 @@ import { type ResolvedTask, taskFailed } from '../executor.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 import { payloadFunctions } from './expand-spec.ts'
+import { dropUnpacked, unpackFiles } from './unpacked-files.ts'
 
 /** The file system types of tmpfs and ramfs, as statfs returns them. */
 const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x01021994, 0x858458f6])
+/** The folder of a task's project files, within the task's directory. */
+const UNPACKED = 'project'
 
 const run = promisify(execFile)
 
@@ -29,7 +34,7 @@ export class TaskFiles {
   }
 
   /**
-   * Writes a task's secrets and configs, and removes files from an earlier attempt.
+   * Writes a task's secrets, configs and project files, and removes files from an earlier attempt.
    * @throws {CodedError} TASK_FAILED if the task's spec is invalid
    */
   async write(
@@ -38,10 +43,10 @@ export class TaskFiles {
     { rootUid, rootGid }: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
   ): Promise<readonly FileMount[]> {
     const files = filesOf(resolved, expanded)
-    if (files.length === 0) return []
+    if (files.length === 0 && packedMounts(expanded).length === 0) return []
     await this.#mounted()
     const directory = join(this.#root, resolved.task.id)
-    await rm(directory, { recursive: true, force: true })
+    await this.remove(resolved.task.id)
     await mkdir(directory, { mode: 0o700 })
     for (const [index, file] of files.entries()) {
       const path = join(directory, String(index))
@@ -49,7 +54,10 @@ export class TaskFiles {
       await chown(path, rootUid + file.uid, rootGid + file.gid)
       await chmod(path, file.mode)
     }
-    return files.map(({ target }, index) => ({ source: join(directory, String(index)), target }))
+    return [
+      ...files.map(({ target }, index) => ({ source: join(directory, String(index)), target })),
+      ...(await writeProjectFiles(join(directory, UNPACKED), resolved, expanded, { rootUid, rootGid })),
+    ]
   }
 
   /**
@@ -82,6 +90,7 @@ export class TaskFiles {
   }
 
   async remove(taskId: string): Promise<void> {
+    await dropUnpacked(this.pathOf(taskId, UNPACKED))
     await rm(join(this.#root, taskId), { recursive: true, force: true })
   }
 
@@ -92,6 +101,7 @@ export class TaskFiles {
   /** Unmounts the file system when the node leaves the cluster. Succeeds if it is not mounted. */
   async unmount(): Promise<void> {
     this.#ready = undefined
+    for (const taskId of await readdir(this.#root).catch(() => [])) await dropUnpacked(this.pathOf(taskId, UNPACKED))
     await run('umount', [this.#root]).catch(() => {}) // the directory may be no mount point, or may not exist
     await rm(this.#root, { recursive: true, force: true })
   }
@@ -130,6 +140,28 @@ export function secretVariables(resolved: ResolvedTask, expanded: ContainerSpec)
   return values
 }
 
+/** @throws {CodedError} TASK_FAILED */
+async function writeProjectFiles(
+  folder: string,
+  resolved: ResolvedTask,
+  spec: ContainerSpec,
+  root: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
+): Promise<readonly FileMount[]> {
+  const mounts = packedMounts(spec)
+  if (mounts.length === 0) return []
+  const problem = packedMountsProblem(spec)
+  if (problem !== undefined) throw taskFailed(problem)
+  const packs = mounts.map(({ references }) => references.map((one) => secretContent(resolved, spec, one)))
+  try {
+    const entries = packs.map((parts) => decodePack(Buffer.concat(parts)))
+    const sources = await unpackFiles(folder, entries, root)
+    return mounts.map(({ path, isReadOnly }, at) => ({ source: sources[at]!, target: path, isWritable: !isReadOnly }))
+  } catch (error) {
+    await dropUnpacked(folder)
+    throw taskFailed(`could not unpack the project's files: ${errorMessage(error)}`, error)
+  }
+}
+
 interface TaskFile {
   readonly target: string
   readonly content: Uint8Array
@@ -143,7 +175,7 @@ function filesOf(resolved: ResolvedTask, spec: ContainerSpec): readonly TaskFile
   for (const reference of spec.Secrets ?? []) {
     const { File: file } = reference
     if (!file) throw taskFailed(`secret target type is not a file target`)
-    if (variableOf(reference) !== undefined) continue
+    if (variableOf(reference) !== undefined || packedTargetOf(reference)) continue
     const content = secretContent(resolved, spec, reference)
     files.push({ ...ownership(file), content, target: targetOf(file, '/run/secrets') })
   }

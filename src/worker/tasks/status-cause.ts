@@ -4,6 +4,7 @@
 import { LIMITS } from '../../api/limits.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
+import { maskedSecretIds } from '../../api/project-files.ts'
 import { isTerminal, type TaskState } from '../../api/spec.ts'
 import { SecretMask } from '../../lib/text/secret-mask.ts'
 import type { ObservedContainer, ResolvedTask } from '../executor.ts'
@@ -49,8 +50,9 @@ export function unhealthyCause({ status, container, secrets }: CauseView): TaskC
 
 /** The values that a task's output must not reveal; undefined if one is unknown, as after a restart of the worker. */
 export function secretsOf(task: Task, resolved: ResolvedTask | undefined): readonly string[] | undefined {
-  if (!task.spec.ContainerSpec?.Secrets?.length) return []
-  const specs = resolved && [...resolved.secrets.values()].map(({ spec }) => spec)
+  const ids = maskedSecretIds(task.spec.ContainerSpec)
+  if (ids.length === 0) return []
+  const specs = resolved && ids.flatMap((id) => resolved.secrets.get(id)?.spec ?? [])
   if (!specs || specs.some(({ Data }) => Data === undefined)) return undefined
   return specs.flatMap(({ Data = '', Templating }) => {
     const text = Buffer.from(Data, 'base64').toString()

@@ -278,11 +278,16 @@ export class EngineVolumes implements NodeVolumes {
   /**
    * Replaces the volume's data with a tar stream, once the whole stream is on the disk.
    * @param lost the lineage of a lost volume that this one replaces
+   * @param isFill refuses to replace any data
    * @returns the name under which the previous data is kept; empty if there was none
    */
   async restore(
     { name, stamp }: RequiredVolume,
-    { labels, lost }: { readonly labels: Labels; readonly lost: Lineage | undefined },
+    {
+      labels,
+      lost,
+      isFill,
+    }: { readonly labels: Labels; readonly lost: Lineage | undefined; readonly isFill?: boolean },
     input: Readable,
     signal: AbortSignal,
   ): Promise<string> {
@@ -295,6 +300,11 @@ export class EngineVolumes implements NodeVolumes {
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
       const install = async (): Promise<boolean> => {
+        if (isFill && (await this.#catalog.hasData(name)))
+          throw new CodedError(
+            'CONFLICT',
+            `the volume ${name} has data already, and stays as it is: repeat the command`,
+          )
         const replaces = [lost, await this.#catalog.update(name, (own) => own)].filter((one) => one !== undefined)
         const branch = random.id()
         const branching = { branch, stamp: stamp || branch, replaces, history: '', stillAt: this.#now() }

@@ -85,6 +85,12 @@ export class VolumeCatalog {
     return typeof found === 'string' ? found : undefined
   }
 
+  /** @throws {CodedError} CONFLICT if the volume is no plain directory */
+  async hasData(name: string): Promise<boolean> {
+    const volume = await this.#find(name)
+    return volume !== undefined && !(await isEmpty(plain(volume).Mountpoint))
+  }
+
   /** Changes the lineage of a volume, if it is a plain directory. */
   async update(name: string, change: (lineage: Lineage) => Lineage): Promise<Lineage | undefined> {
     const volume = await this.#find(name)

@@ -107,6 +107,13 @@ export class DataChecker {
     return { refused, done }
   }
 
+  /** `up` has filled and claimed the volume, so the first replica must start on that data. */
+  filled(name: string, machine: SimMachine, nodeId: string): void {
+    const places = [{ name, slot: 1 }]
+    this.#claims.giveUp(places)
+    this.#claims.choose(places, { writes: contentsAt(machine, name), machine, nodeId })
+  }
+
   /** `volume move --from-copy`, which takes the volume's partners along. */
   recovering({ spec, nodeId }: Volume): Outcomes {
     const tell = (): void => {

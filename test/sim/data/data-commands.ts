@@ -1,14 +1,18 @@
 // The commands of swarmctl that concern data, through the production control functions. Each tells the checker what the operator has
 // accepted, and counts its outcome.
 
+import { writtenMounts } from '../../../src/api/data-mounts.ts'
 import type { Node, Volume } from '../../../src/api/objects.ts'
+import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
 import { removeNode, updateNode } from '../../../src/manager/control/cluster/nodes.ts'
-import { updateService } from '../../../src/manager/control/services/services.ts'
+import { createService, updateService } from '../../../src/manager/control/services/services.ts'
 import { checkVolumes } from '../../../src/manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts'
-import { pruneVolumes, removeVolume } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { claimVolume } from '../../../src/manager/control/volumes/volume-claims.ts'
+import { planVolumeFills } from '../../../src/manager/control/volumes/volume-fills.ts'
+import { pruneVolumes, removeVolume, surveyAll } from '../../../src/manager/control/volumes/volume-maintenance.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../../src/manager/control/volumes/volumes.ts'
 import { find } from '../../../src/manager/store/lookup.ts'
 import { replicas } from '../../../src/manager/tasks/service-settings.ts'
@@ -56,6 +60,23 @@ export class DataCommands {
       done?.()
     }
     return { text: `${verb} ${subject}`, scope: { kind: 'other' }, perform }
+  }
+
+  /** The first `up` of a project that has a data folder for each volume of the service. */
+  up(spec: ServiceSpec, subject: string): Operation {
+    const mounts = writtenMounts(spec)
+    return this.command('up', subject, async (context) => {
+      const fills = await planVolumeFills(context, { Names: mounts.map(({ name }) => name), Services: [spec] })
+      for (const { Name, NodeID, Slots } of fills) {
+        const machine = this.#cluster.machineOf(NodeID)
+        if (!machine) throw new CodedError('CONFLICT', 'the node has left')
+        machine.volumes.fill(Name, mounts.find(({ name }) => name === Name)?.labels ?? {})
+        await surveyAll(context, 0)
+        await claimVolume(context, { Name, Node: NodeID, Slots })
+        this.checker.filled(Name, machine, NodeID)
+      }
+      await createService(context, spec, '')
+    })
   }
 
   move(volume: Volume, nodeId: string): Operation {

@@ -1,5 +1,6 @@
 // An operator who draws from everything that swarmctl can do to data, at any moment and without regard for what is going on.
 
+import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
@@ -49,7 +50,11 @@ export class DataOperator {
     if (this.#stacks.length < Math.min(profile.maxServices, MAX_STACKS)) {
       const hasNewLabels = (view.cluster()?.featureLevel ?? 0) >= NEW_LABELS_LEVEL
       this.#stacks.push(drawStack(`db${this.#stacks.length + 1}`, random, hasNewLabels))
-      return this.#deploy(this.#stacks.at(-1)!, 'a')
+      return this.#deploy(
+        this.#stacks.at(-1)!,
+        'a',
+        this.#stacks.length > 1 && hasFeature(view.cluster(), 'releaseObjects'),
+      )
     }
     const stack = this.#pick(this.#stacks)!
     const writer = writerOf(view, stack)
@@ -150,7 +155,7 @@ export class DataOperator {
     return commands.command('drain, leave and rm', machine.host, steps)
   }
 
-  #deploy(stack: DataStack, suffix: string): Operation {
+  #deploy(stack: DataStack, suffix: string, isFirstUp = false): Operation {
     const spec = { ...stack.writer, Name: `${stack.name}_writer-${suffix}` }
     const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
     const settings = JSON.stringify({ ...spec.Labels, ...mounts[0]?.VolumeOptions?.Labels }).replaceAll(
@@ -158,6 +163,7 @@ export class DataOperator {
       '',
     )
     const subject = `${spec.Name} ${mounts.map(({ Source }) => Source).join()} ${spec.UpdateConfig?.Order} ${settings}`
+    if (isFirstUp) return this.#commands.up(spec, subject)
     return this.#commands.command('stack deploy', subject, (context) => createService(context, spec, ''))
   }
 

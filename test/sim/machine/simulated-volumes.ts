@@ -126,6 +126,14 @@ export class SimulatedVolumes implements NodeVolumes {
       if (!writtenBy(task).some((name) => held.includes(name))) this.#write(task)
   }
 
+  /** Creates a volume from a data folder, as `EngineVolumes.restore` does for a fill. */
+  fill(name: string, labels: Labels): void {
+    if (!this.#engine.up) throw engineDown()
+    if (this.volumes.get(name)?.writes.length) throw new CodedError('CONFLICT', `the volume ${name} has data already`)
+    const writes = [{ id: this.#random.id(), name, wallMs: this.#clock.wallMs() }]
+    this.volumes.set(name, { stamp: this.#random.id(), labels, writes })
+  }
+
   /** The machine gets a new disk. */
   erase(): void {
     this.volumes.clear()

@@ -1,4 +1,4 @@
-// Lets an import record which node has a slot's data, before the slot has a task and possibly before the node has joined.
+// Lets an import or a fill record which node has a slot's data, before the slot has a task and possibly before the node has joined.
 
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
@@ -48,7 +48,7 @@ export async function claimVolume(
       ({ service, slot }) => !view.volumesOfSlot(service, slot).some(({ spec }) => spec.Name === Name),
     )
     if (slots.length === 0) return undefined
-    const named = view.list('node').filter(({ description }) => description.Hostname === Node)
+    const named = view.list('node').filter(({ id, description }) => id === Node || description.Hostname === Node)
     const node = named.find(({ status }) => status.state !== 'down')
     const nodeId = node?.id ?? Node
     const known = view.volumeAt(nodeId, Name) ?? named.flatMap(({ id }) => view.volumeAt(id, Name) ?? [])[0]

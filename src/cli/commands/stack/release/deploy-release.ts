@@ -3,6 +3,7 @@
 
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
+import { hasProjectFiles } from '../../../../api/project-files.ts'
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
 import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
@@ -49,6 +50,9 @@ export async function releasesFor(
   { desired: { services }, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
   { message, rollsBackOnFailure }: { readonly message: string; readonly rollsBackOnFailure: boolean },
 ): Promise<StackReleases | undefined> {
+  // Only a cluster of feature level 12 sends `Surplus`. An older one would mount the packs as they are.
+  if (!plan.Surplus && services.some(hasProjectFiles))
+    throw new CliError('mounted files of a project need a newer swarmd: upgrade every manager. Nothing was changed.')
   const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
   const isSwarmd = plan.StoreVersion !== undefined
   const areKept = isSwarmd && (await releases.areKept())

@@ -5,6 +5,7 @@ import { encodeFrame, type Frame, framesOf, lineStyler, STREAM, timeOfLine } fro
 import { KEPT_DETAILS } from '../../../../api/logs/log-headers.ts'
 import type { LogOptions } from '../../../../api/logs/log-options.ts'
 import type { Task } from '../../../../api/objects.ts'
+import { maskedSecretIds } from '../../../../api/project-files.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { SecretMask } from '../../../../lib/text/secret-mask.ts'
 import { seesEnvironment } from '../../../../manager/rbac/hidden-values.ts'
@@ -45,7 +46,7 @@ export class LogLines {
 
   /** @throws {Error} if the log must be masked, and cannot be masked */
   async *ofTask(task: Task, chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly TimedLine[]> {
-    const secretIds = (task.spec.ContainerSpec?.Secrets ?? []).map(({ SecretID = '' }) => SecretID)
+    const secretIds = maskedSecretIds(task.spec.ContainerSpec)
     const style = this.#styleOf(task.nodeId, { taskId: task.id, serviceId: task.serviceId, secretIds }, {})
     if (!style) throw new Error(UNMASKABLE)
     let hasDetails = false

@@ -1,10 +1,11 @@
-// A volume as a tar stream, for `volume backup` and `volume restore`. A manager finds the volume's node and passes the request on to
-// `/swarmd/node-volumes` there.
+// A volume as a tar stream, for `volume backup`, `volume restore` and the fills of `up`. A manager finds the volume's node and passes the
+// request on to `/swarmd/node-volumes` there.
 
 import { isVolumeName } from '../../../../api/data-mounts.ts'
+import { LEVELS } from '../../../../api/feature-levels.ts'
 import type { Volume } from '../../../../api/objects.ts'
 import type { Labels } from '../../../../api/spec.ts'
-import { count, type Decoder, decodeBody, labels, object, text } from '../../../../api/validation/decode.ts'
+import { count, type Decoder, decodeBody, flag, labels, object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { parseLineage } from '../../../../api/volumes/lineage.ts'
 import { CodedError } from '../../../../lib/errors.ts'
@@ -33,6 +34,8 @@ interface ArchiveOptions {
   readonly Lineage?: string
   readonly Hook?: string
   readonly MaxPauseMs?: number
+  /** The archive may only create the volume. */
+  readonly IsFill?: boolean
 }
 
 const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
@@ -41,6 +44,7 @@ const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
   Lineage: text,
   Hook: text,
   MaxPauseMs: count,
+  IsFill: flag,
 })
 
 interface Place {
@@ -60,6 +64,12 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
       path,
       { action: 'administer', object: 'volume', recorded: true, streamsBody: true },
       (call, { view }) => passOn(server, call, view, restorePlace),
+    ),
+    managerRoute(
+      'PUT',
+      '/swarmd/volumes/{id}/fill',
+      { action: 'administer', object: 'volume', recorded: true, streamsBody: true },
+      (call, { view }) => passOn(server, call, view, (_, input) => fillPlace(view, input, parameter(call, 'labels'))),
     ),
     nodeRoute('GET', onNode, { action: 'administer', object: 'volume', recorded: true }, (call) =>
       backUp(server, call),
@@ -103,6 +113,18 @@ function restorePlace(view: StoreView, input: string): Place {
   }
 }
 
+/** @param input NODE/NAME */
+function fillPlace(view: StoreView, input: string, labelsJson: string): Place {
+  const [reference = '', name = ''] = input.split(/\/(.*)/)
+  const node = find(view, 'node', reference)
+  if (view.volumesNamed(checkedName(name)).length > 0)
+    throw new CodedError('CONFLICT', `the volume ${name} exists already, and stays as it is: repeat the command`)
+  // An older node would ignore `IsFill`, and replace data.
+  if ((node.olderLevel ?? LEVELS.releaseObjects) < LEVELS.releaseObjects)
+    throw new CodedError('CONFLICT', `the swarmd of node ${nodeName(view, node.id)} is too old for this`)
+  return { nodeId: node.id, name, options: { Labels: decodeBody(labels, labelsJson || '{}'), IsFill: true } }
+}
+
 function replacing(volume: Volume): ArchiveOptions {
   const lineage = lineageOf(volume)
   return { Stamp: volume.stamp, Labels: volume.spec.Labels, ...(lineage && { Lineage: JSON.stringify(lineage) }) }
@@ -143,10 +165,10 @@ async function backUp(server: Server, call: Call): Promise<void> {
 }
 
 async function restore(server: Server, call: Call): Promise<void> {
-  const { Stamp: stamp = '', Labels = {}, Lineage } = optionsOf(call)
+  const { Stamp: stamp = '', Labels = {}, Lineage, IsFill: isFill = false } = optionsOf(call)
   const lost = parseLineage(parseJson(Lineage ?? 'null'))
   const KeptAs = await server.cluster
     .nodeVolumes()
-    .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost }, call.request, call.signal)
+    .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost, isFill }, call.request, call.signal)
   sendJson(call, 200, { KeptAs })
 }

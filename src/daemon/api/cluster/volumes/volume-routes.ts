@@ -3,11 +3,13 @@
 import type { Action } from '../../../../api/rbac/rights.ts'
 import { list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
-import type { VolumeClaimJson } from '../../../../api/volumes/json.ts'
+import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
+import type { VolumeClaimJson, VolumeFillsRequest } from '../../../../api/volumes/json.ts'
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
 import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
 import { claimVolume } from '../../../../manager/control/volumes/volume-claims.ts'
+import { planVolumeFills } from '../../../../manager/control/volumes/volume-fills.ts'
 import {
   type MaintenanceContext,
   pruneVolumes,
@@ -38,6 +40,7 @@ const claimDecoder = object<VolumeClaimJson>({
   Node: text,
   Slots: listOf(object<NonNullable<VolumeClaimJson['Slots']>[number]>({ Service: text, Slot: taskCount })),
 })
+const fillsDecoder = object<VolumeFillsRequest>({ Names: listOf(text), Services: listOf(serviceSpecDecoder) })
 
 export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   const route = (
@@ -73,6 +76,9 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
       await claimVolume(context, decodeJson(call, claimDecoder))
       sendEmpty(call, 204)
     }),
+    route('POST', '/swarmd/volume-fills', 'administer', async (call, context) =>
+      sendJson(call, 200, await planVolumeFills(context, decodeJson(call, fillsDecoder))),
+    ),
     route('DELETE', '/swarmd/volumes/{id}', 'administer', async (call, context) => {
       await removeVolume(context, call.id, flagParameter(call, 'force'))
       sendEmpty(call, 204)

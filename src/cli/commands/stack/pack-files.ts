@@ -1,0 +1,63 @@
+// Reads a mounted file or folder of a project into a pack (api/file-pack.ts).
+
+import { isUtf8 } from 'node:buffer'
+import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { encodePack, MODE_BITS, type PackEntry } from '../../../api/file-pack.ts'
+import { PROJECT_LIMITS } from '../../../api/project-limits.ts'
+import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { bytesSize } from '../../../lib/go-text/units.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { CliError } from '../../line/cli-error.ts'
+
+export const SMALLER_MOUNTS = 'mount only what the service reads, build the files into its image, or mount them as data'
+
+/**
+ * If `source` is a link, packs what it leads to, as a bind mount would. Links below it stay links, so their targets are never read.
+ * @param root the project's folder
+ * @throws {CliError}
+ */
+export function packFiles(root: string, source: string): Buffer {
+  const refusal = (path: string, why: string): CliError =>
+    new CliError(`${printable(`./${relative(root, join(source, path))}`)} cannot travel with the release: ${why}`)
+  const tooLarge = (limit: string): CliError => refusal('', `it has more than ${limit}; ${SMALLER_MOUNTS}`)
+  const entries: PackEntry[] = []
+  let contentBytes = 0
+
+  function add(top: string, path: string): void {
+    if (entries.length === PROJECT_LIMITS.mountFiles) throw tooLarge(`${PROJECT_LIMITS.mountFiles} files and folders`)
+    const file = join(top, path)
+    const stats = lstatSync(file)
+    const place = { path, mode: stats.mode & MODE_BITS, uid: stats.uid, gid: stats.gid }
+    if (stats.isSymbolicLink()) entries.push({ kind: 'link', ...place, mode: 0o777, target: readlinkSync(file) })
+    else if (stats.isFile()) {
+      contentBytes += stats.size
+      if (contentBytes > PROJECT_LIMITS.mountBytes) throw tooLarge(bytesSize(PROJECT_LIMITS.mountBytes))
+      entries.push({ kind: 'file', ...place, content: readFileSync(file) })
+    } else if (stats.isDirectory()) {
+      entries.push({ kind: 'folder', ...place })
+      const names = readdirSync(file, { encoding: 'buffer' })
+      if (!names.every((name) => isUtf8(name)))
+        throw refusal(path, 'a name in it is not text in UTF-8; rename that file')
+      for (const name of names.map(String).sort(compareText)) add(top, path === '' ? name : `${path}/${name}`)
+    } else throw refusal(path, 'it is a socket, pipe or device; remove it, or share it through a volume')
+  }
+
+  try {
+    const top = realpathSync(source)
+    if (isOutside(realpathSync(root), top) && !isOutside(root, source))
+      throw refusal('', `it is a link to ${printable(top)}, outside the project; copy that into the project`)
+    add(top, '')
+  } catch (error) {
+    if (error instanceof CliError || errorCode(error) === undefined) throw error
+    throw refusal('', `${printable(errorMessage(error))}; make it readable for your user`)
+  }
+  const pack = encodePack(entries)
+  if (pack.length > PROJECT_LIMITS.mountBytes) throw tooLarge(bytesSize(PROJECT_LIMITS.mountBytes))
+  return pack
+}
+
+function isOutside(folder: string, path: string): boolean {
+  return relative(folder, path).split('/', 1)[0] === '..'
+}

@@ -1,0 +1,40 @@
+// Answers where the new volumes of a deployment are to be filled. Changes nothing but the records, which it refreshes first.
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { LIMITS } from '../../../api/limits.ts'
+import { PROJECT_LIMITS } from '../../../api/project-limits.ts'
+import { ADMIN } from '../../../api/rbac/rights.ts'
+import { invalidArgument } from '../../../api/validation/refusal.ts'
+import type { VolumeFillJson, VolumeFillsRequest } from '../../../api/volumes/json.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { newService } from '../../specs/service-changes.ts'
+import { isDown } from '../../tasks/slots.ts'
+import { fillPlaces } from '../../volumes/fill-places.ts'
+import { nodeObstacle } from '../../volumes/targets.ts'
+import { nodeName } from '../../volumes/volume-texts.ts'
+import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
+
+const SIZE_AGE_MS = 3_600_000
+
+/** @throws {CodedError} FAILED_PRECONDITION, INVALID_ARGUMENT, CONFLICT */
+export async function planVolumeFills(
+  context: MaintenanceContext,
+  { Names = [], Services = [] }: VolumeFillsRequest,
+): Promise<readonly VolumeFillJson[]> {
+  const { view, clock, rights = ADMIN } = context
+  requireLevel(view.cluster(), LEVELS.releaseObjects, 'filling a volume')
+  if (Names.length > PROJECT_LIMITS.filledVolumes || Services.length > LIMITS.releaseServices)
+    throw invalidArgument(
+      `a deployment fills ${PROJECT_LIMITS.filledVolumes} volumes of ${LIMITS.releaseServices} services at most`,
+    )
+  // A node may have a volume that has no record yet. A fill on another node would then make two of one name.
+  for (const [nodeId, answer] of await surveyAll(context, SIZE_AGE_MS)) {
+    const node = view.get('node', nodeId)
+    if (typeof answer !== 'string' || isDown(node) || nodeObstacle(node)) continue
+    const why = `node ${nodeName(view, nodeId)} has not listed its volumes (${answer})`
+    throw new CodedError('CONFLICT', `cannot fill volumes now, because ${why}: try again`)
+  }
+  const writer = { wallMs: clock.wallMs(), rights }
+  const services = Services.map((spec, at) => newService(writer, `planned-${at}`, spec, ''))
+  return fillPlaces(view, services, Names)
+}
