@@ -125,6 +125,22 @@ t.test(
   },
 )
 
+t.test(
+  'a replica of a renamed service says that it lacks its data, also on a volume that it has borrowed',
+  async (t) => {
+    const c = await start(spec([DATA], 2), { featureLevel: 7, volumesStay: true })
+    const writers = [1, 2].map((slot) => ({ service: 'db', slot }))
+    await report(c, 'n1', { lineage: { ...firstLineage('data', 's1'), writers } })
+    await report(c, 'n2', { lineage: { ...firstLineage('data', 's2'), writers: writers.slice(1) } })
+    await remove(c, 'db')
+    await c.create('renamed', on(spec([DATA]), 'n1'))
+    t.equal(await places(c, 'renamed'), 'n1')
+    await c.scale('renamed', 2)
+    t.equal(await places(c, 'renamed'), 'n1 n1')
+    t.match(c.running('renamed').find(({ slot }) => slot === 2)?.volumeNotice, 'runs without the data of n2/data')
+  },
+)
+
 t.test('a replica that only reads another volume does not follow the volume of its neighbour', async (t) => {
   const c = await start(spec([DATA, { ...READ, Source: 'settings', Target: '/settings' }], 2))
   t.equal(await places(c), 'n1 n2')

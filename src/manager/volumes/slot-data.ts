@@ -82,13 +82,17 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     lineageOf(volume)?.writers.some(({ service }) => service === task.serviceName) === true &&
     !isContested(view, volume) &&
     !isAbandoned(view, volume)
-  const known = written.find(isOwn) ?? claimedByOthers(view, task, mount, namesakes, isFirst) ?? written[0]
-  if (known) return found([known])
+  const own = written.find(isOwn)
+  if (own) return found([own])
+  // Whichever volume the task gets instead of the one that its slot inherits, its notice must name that one.
+  const left = leftTo(view, task, mount)
+  const known = claimedByOthers(view, task, mount, namesakes, { isFirst, left }) ?? written[0]
+  if (known) return { kind: 'found', volumes: [known], passedOver: left === known ? undefined : left }
   // After a restore, the slot's data may have no record of its own. It then appears only as the `replacement` in the record of a missing
   // volume of the same name.
   const hasWritten = (volume: Volume): boolean =>
     hasWriter(view, volume, task) || namesWriter(view, volume.replacement, task)
-  if (!isFirst) return { kind: 'none', passedOver: namesakes.find(hasWritten) }
+  if (!isFirst) return { kind: 'none', passedOver: left ?? namesakes.find(hasWritten) }
   const [best, ...rest] = unclaimed.filter(
     (volume) => admits(view, task, volume) && !isOfOtherReplica(view, task, volume),
   )
@@ -111,13 +115,14 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
  * with another replica before a restore.
  * @param isFirst whether the task's slot is the service's first. Only that slot shares another service's volume, so that the other replicas
  *   still spread over the nodes.
+ * @param left the volume that the slot inherits from a removed service
  */
 function claimedByOthers(
   view: StoreView,
   task: Task,
   mount: DataMount,
   namesakes: readonly Volume[],
-  isFirst: boolean,
+  { isFirst, left }: { readonly isFirst: boolean; readonly left: Volume | undefined },
 ): Volume | undefined {
   const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
   const admitted = namesakes.filter((volume) => admits(view, task, volume))
@@ -127,10 +132,11 @@ function claimedByOthers(
   const isOfOtherService = ({ slots }: Volume): boolean =>
     slots.some(({ service }) => service !== task.serviceName && view.byName('service', service))
   const [joined] = isFirst ? admitted.filter(isOfOtherService).sort(byClaims) : []
-  const left = leftTo(view, task, mount)
   const isSuccessor =
     left && !isOfOtherService(left) && (isFirst || (admitted.includes(left) && (mayShare || !isOf(left, task))))
-  return joined ?? (isSuccessor ? left : sharedBefore)
+  // A slot that has left data elsewhere had only borrowed the other replica's volume.
+  if (left && !isSuccessor) return joined
+  return joined ?? left ?? sharedBefore
 }
 
 function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
