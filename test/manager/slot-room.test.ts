@@ -183,3 +183,19 @@ t.test('a successor on another node frees the room', (t) => {
   t.same([b.placeOf('neighbour'), b.add('next', 'db', cpus(3)), b.placeOf('neighbour')], ['', 'n2', 'n1'])
   t.end()
 })
+
+t.test('a slot that gets a successor late does not keep the room that another slot has taken since', (t) => {
+  for (const [name, need] of Object.entries(NEEDS)) {
+    for (const elects of [false, true]) {
+      const b = new SchedulingBench(['n1'])
+      b.run('failed', 'db', { ...need, slot: 2 })
+      b.report('failed', 'failed')
+      b.desire('failed', 'shutdown')
+      b.run('old', 'db', need)
+      b.add('late', 'db', { ...need, slot: 2 })
+      if (elects) b.elect()
+      t.same([b.add('next', 'db', { ...need, ...READY }), b.placeOf('late')], ['n1', ''], name)
+    }
+  }
+  t.end()
+})

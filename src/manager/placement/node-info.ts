@@ -153,11 +153,21 @@ export class NodeInfo implements Room {
     return true
   }
 
-  /** Keeps the resources of an ended task reserved, unless that would overcommit the node. */
+  /**
+   * Keeps the resources of an ended task reserved, unless that would overcommit the node. Another slot may have taken them while this one
+   * had no successor, and that slot's own successor must still fit.
+   */
   keep(task: Task): void {
-    this.put(task)
+    const room = this.roomFor(task, true)
     const { NanoCPUs, MemoryBytes } = task.spec.Resources?.Reservations ?? {}
-    if ((NanoCPUs && this.freeNanoCpus < 0) || (MemoryBytes && this.freeMemoryBytes < 0)) this.remove(task.id)
+    const isTaken =
+      (NanoCPUs && room.freeNanoCpus < NanoCPUs) ||
+      (MemoryBytes && room.freeMemoryBytes < MemoryBytes) ||
+      room.replicasOf(task.serviceId) >= (task.spec.Placement?.MaxReplicas || Infinity) ||
+      hostPortsOf(task).some((port) => room.usesHostPort(port)) ||
+      (task.genericResources.length > 0 && !room.freeGenericResources().covers(task.genericResources))
+    if (isTaken) this.remove(task.id)
+    else this.put(task)
   }
 
   remove(taskId: string): boolean {
