@@ -74,6 +74,34 @@ t.test('a task that a frozen engine may still start is given up only if it write
   }
 })
 
+t.test('a task is not reported as stopped while the engine may still run the start of an earlier worker', async (t) => {
+  for (const [task, frozenMs] of [
+    [SERVER, 2_000],
+    [WRITER, LONG_MS],
+  ] as const) {
+    const { clock, engine, m1, status, startAgent, stop } = await worker(task, { startMs: 2_000 })
+    const [created] = engine.containers()
+    engine.goDown({ liveRestore: true })
+    m1.assigned = [{ kind: 'task', task: { ...task, desiredState: 'shutdown' } }]
+    m1.assign(m1.assigned)
+    await clock.advance(500)
+    await stop()
+    engine.goUp()
+    const next = startAgent([m1])
+    const remove = next.executor.remove.bind(next.executor)
+    next.executor.remove = (container) => {
+      engine.freeze()
+      return remove(container)
+    }
+    await clock.advance(frozenMs)
+    t.equal(status().state, 'starting')
+    engine.thaw()
+    await clock.advance(1_000)
+    t.same([status().state, engine.start(created!.containerId)], ['shutdown', undefined])
+    await next.stop()
+  }
+})
+
 t.test('a task whose process cannot be seen is left alone', async (t) => {
   const { clock, engine, executor, outage, status, stop } = await worker(SERVER)
   executor.runs = () => undefined

@@ -26,6 +26,8 @@ export interface TaskView {
   readonly dueHooks?: readonly HookPhase[]
   /** true if the container of a `pre_start` step may exist; it may be writing to the task's volumes */
   readonly hasStep?: boolean
+  /** true if the engine may have been asked to start the container, also by an earlier worker */
+  readonly hasTriedStart?: boolean
   /** true while the task's program does not yet listen on the ports that the slot's previous task used */
   readonly awaitsPorts?: boolean
   /** true if a failing health check only takes the task out of load balancing, instead of stopping it */
@@ -114,6 +116,10 @@ function containerStep(view: TaskView): Step {
   if (running && view.contact === 'lost') return alone(status)
   if (compareTaskStates(desired, 'complete') > 0) {
     if (container === 'unknown') return REST
+    // The engine may still be working on the start. Only a removal makes sure that the container does not run after the task has given up
+    // its addresses and volumes.
+    if (view.hasTriedStart && container !== 'absent' && container.state === 'created')
+      return { kind: 'remove', container }
     if (!running) return report('shutdown', 'shutdown')
     if (view.drain === 'none' || status.state !== 'running' || failsLiveness(view, container)) return stop(container)
     return status.message === DRAINING ? { kind: 'drain' } : report('running', DRAINING)

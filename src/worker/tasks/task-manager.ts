@@ -168,6 +168,8 @@ export class TaskManager implements ContainerWatcher {
     // The managers' status is newer if the worker has lost its stored state, or if the managers have declared the task ORPHANED.
     if (entry.status === NO_STATUS || compareTaskStates(task.status.state, entry.status.state) > 0)
       entry.status = task.status
+    // An earlier worker may have asked for the start, and its request outlives it.
+    if (returning && compareTaskStates(entry.status.state, 'starting') >= 0) entry.hasTriedStart = true
     this.#changed(entry)
   }
 
@@ -494,6 +496,7 @@ export class TaskManager implements ContainerWatcher {
       contact: this.#contact(entry)?.kind,
       dueHooks: dueHooks(entry),
       hasStep: entry.hasStep,
+      hasTriedStart: entry.hasTriedStart,
       awaitsPorts: entry.ports?.isWaiting === true,
       checksReadiness: checksReadiness(entry.task?.serviceLabels),
     })

@@ -13,7 +13,7 @@ export interface LastKnown {
   readonly status: TaskStatus
   /** the container as the engine last reported it */
   readonly container: ObservedContainer | undefined
-  /** true if this process has asked the engine to start the container */
+  /** true if the engine may have been asked to start the container, also by an earlier worker */
   readonly hasTriedStart: boolean
   /** true if the container of a `pre_start` step may exist */
   readonly hasStep: boolean

@@ -140,6 +140,7 @@ export class SimulatedExecutor implements Executor {
   }
 
   async remove(container: ObservedContainer): Promise<void> {
+    await this.#engine.thawed()
     this.#check()
     this.#engine.remove(container.containerId)
     this.#files.delete(container.taskId)
