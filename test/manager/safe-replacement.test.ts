@@ -774,3 +774,14 @@ t.test('during a pause, a drain backs off on a node that meets only the new cons
     await cluster.stop()
   }
 })
+
+t.test('no task stops for a spec that a user has changed since the decision', async (t) => {
+  const cluster = await started(spec(1))
+  await cluster.stop()
+  const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(1) }
+  const plan = new ServicePlan(cluster.store, cluster.service('web'), context, { volumes: VOLUME_TIES, routePorts })
+  plan.add(...plan.stop(serving(cluster)[0]!, 'shutdown'))
+  await cluster.update('web', (now) => ({ ...now, UpdateConfig: { Order: 'start-first' } }))
+  await t.rejects(cluster.write(plan.decision().transactions[0]!), { code: 'OUT_OF_SEQUENCE' })
+  t.equal(serving(cluster).length, 1)
+})

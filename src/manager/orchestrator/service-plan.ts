@@ -12,7 +12,8 @@ import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../placement/rejections.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
-import { type Change, type StoreView, updateTo } from '../store/types.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
@@ -52,6 +53,7 @@ export class ServicePlan {
   #changes = 0
   #requeueAtMs: number | undefined
   #serviceWritten = false
+  #stopsRunningTask = false
   #startsFirst: boolean | undefined
 
   constructor(
@@ -240,6 +242,7 @@ export class ServicePlan {
   stop(task: Task, desiredState: 'shutdown' | 'remove', change: Partial<Task> = {}): readonly Change[] {
     if (compareTaskStates(task.desiredState, desiredState) >= 0) return []
     if (desiredState === 'shutdown' && this.isRunningMigration(task)) return []
+    if (isRunning(task)) this.#stopsRunningTask = true
     const update = this.update(task, { ...change, desiredState })
     if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0) return [update]
     const status = statusAfter(task, { state: 'shutdown', message: 'shutdown' }, this.nowMs)
@@ -248,6 +251,10 @@ export class ServicePlan {
 
   decision(): Decision {
     if (this.#units.length > 0) this.requeueAt(this.nowMs)
-    return { transactions: packChanges(this.#units), requeueAtMs: this.#requeueAtMs }
+    // A stop cannot be taken back, so the store must refuse it if a user has changed the service since this pass read it. A write of the
+    // service has that effect too.
+    const checks = this.#stopsRunningTask && !this.#serviceWritten ? [unchanged(this.service)] : []
+    const packed = packChanges(this.#units, MAX_CHANGES_PER_ENTRY - checks.length)
+    return { transactions: packed.map((changes) => [...checks, ...changes]), requeueAtMs: this.#requeueAtMs }
   }
 }
