@@ -75,6 +75,10 @@ export const LEVELS = {
   clocks: 12,
   /** An older leader would give the session to a clone, and never remove the clone's record. */
   clones: 12,
+  /** An older leader would start a one-off command before its client is attached, and an older worker would never close its input. */
+  oneOffs: 12,
+  /** nodes connect to a port of a container for `swarmctl port-forward` */
+  portForward: 12,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -120,6 +120,8 @@ export const LIMITS = {
   usageReportBytes: 32 * MIB,
   /** Direct connections of one node to others. Further transfers pass through the leader. */
   linksPerNode: 128,
+  /** Open connections of one `swarmctl port-forward`. Each takes one of the 128 streams that a node serves. */
+  forwardedConnections: 64,
   /** Open WebSockets of one `swarmctl ui` process. Each browser tab opens a few. */
   pageStreams: 200,
   /** Concurrent actions of `swarmctl ui`; also the limit for plans that wait to be deployed. */

@@ -10,6 +10,7 @@ import type { HttpRole } from './http/backend-address.ts'
 import type { ChannelRecord } from './notify/records.ts'
 import type { TaskCause } from './observe/task-cause.ts'
 import type { TaskWait } from './observe/task-wait.ts'
+import type { OneOff, OneOffTask } from './one-off.ts'
 import type { StackRecord, UserRecord } from './rbac/records.ts'
 import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
 import type {
@@ -220,6 +221,8 @@ export interface Service extends Base {
   readonly releaseId?: string
   /** The `pre_start` step that this job runs; undefined for any other service. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
+  /** Set if the service is the job of a one-off command. Such a job is not part of its stack's releases either. */
+  readonly oneOff?: OneOff
 }
 
 export interface JobStatus {
@@ -389,8 +392,10 @@ export interface Task extends Base {
    * leader created lacks this flag, and may have a socket with admin rights.
    */
   readonly hasRoleSocket?: true
-  /** only on the task of a `pre_start` step: the replica whose volumes and template values the task uses */
+  /** only on the task of a `pre_start` step or a one-off command: the replica whose volumes and template values the task uses */
   readonly standsFor?: StandsFor
+  /** only on the task of a one-off command */
+  readonly oneOff?: OneOffTask
   /** why the task was created */
   readonly origin?: TaskOrigin
   /**

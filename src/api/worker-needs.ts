@@ -20,7 +20,9 @@ export function workerNeed({
   spec,
   serviceLabels,
   standsFor,
-}: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor'>): WorkerNeed | undefined {
+  oneOff,
+}: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor' | 'oneOff'>): WorkerNeed | undefined {
+  if (oneOff) return { level: LEVELS.oneOffs, what: 'swarmctl run' }
   if (standsFor) return { level: LEVELS.hooks, what: 'pre_start' }
   if (checksReadiness(serviceLabels)) return { level: LEVELS.readiness, what: SERVICE.healthCheck.label }
   const hook = taskHookLabel(serviceLabels)

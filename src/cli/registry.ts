@@ -142,9 +142,19 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('./commands/service/commands.ts')).logsCommand,
   },
   {
+    name: 'port-forward',
+    summary: 'Forward a local port to a task of a service',
+    load: async () => (await import('./commands/port-forward.ts')).portForwardCommand,
+  },
+  {
     name: 'ps',
     summary: 'List containers of all nodes',
     load: async () => (await import('./commands/containers.ts')).psCommand,
+  },
+  {
+    name: 'run',
+    summary: 'Run a one-off command in a new container of a service',
+    load: async () => (await import('./commands/run.ts')).runCommand,
   },
   {
     name: 'stats',

@@ -145,6 +145,14 @@ const OPEN: Readonly<Record<string, Open>> = {
   'POST /swarmd/jobs/{id}/stop': { to: OPERATORS, id: 'STACK_nightly' },
   'POST /swarmd/jobs/{id}/pause': { to: OPERATORS, id: 'STACK_nightly' },
   'POST /swarmd/jobs/{id}/resume': { to: OPERATORS, id: 'STACK_nightly' },
+  'POST /swarmd/services/{id}/one-offs/create': { to: DEPLOYERS, id: 'STACK_spare', body: () => ({ Cmd: ['true'] }) },
+  'GET /swarmd/one-offs/{id}': { to: DEPLOYERS, id: 'idSTACKoneoff' },
+  'POST /swarmd/one-offs/{id}/attach': { to: DEPLOYERS, status: 400 },
+  'POST /swarmd/one-offs/{id}/resize': { to: DEPLOYERS, id: 'idSTACKoneoff', status: 409 },
+  'POST /swarmd/one-offs/{id}/start': { to: DEPLOYERS, id: 'idSTACKoneoff' },
+  'POST /swarmd/one-offs/{id}/renew': { to: DEPLOYERS, id: 'idSTACKoneoff' },
+  'GET /swarmd/services/{id}/forward': { to: DEPLOYERS, id: 'STACK_spare' },
+  'POST /swarmd/services/{id}/forward': { to: DEPLOYERS, status: 400 },
   'GET /swarmd/rebalance': { to: EVERYBODY, query: '?service=STACK_web' },
   'POST /swarmd/rebalance': {
     to: OPERATORS,
@@ -235,6 +243,14 @@ function addSpares(): number {
         runs: {
           history: [{ number: 1, iteration: 1, outcome: 'failed', reason: `blog_web has ${ENVIRONMENT}` }],
           totals: {},
+        },
+      }),
+      aService(`id${stack}oneoff`, {
+        spec: storedServiceSpec(plain(stack, 'spare-run'), `${stack}_spare-run`),
+        oneOff: {
+          task: {},
+          renewedAt: '',
+          standsFor: { serviceId: `${stack}1`, serviceName: spec.Name, serviceLabels: {}, slot: 1 },
         },
       }),
       aSecret(`${stack}3`, { spec }),

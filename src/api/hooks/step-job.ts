@@ -4,7 +4,7 @@ import type { Labels } from '../spec.ts'
 
 const MAX_NAME = 63
 const ID_CHARACTERS = 8
-const NAME_SUFFIX = new RegExp(`-pre-start-\\d+-[a-z0-9]{${ID_CHARACTERS}}$`)
+const NAME_SUFFIX = new RegExp(`-(?:pre-start-\\d+|run)-[a-z0-9]{${ID_CHARACTERS}}$`)
 
 export interface StepJob {
   /** the name of the service that the step belongs to */
@@ -33,12 +33,27 @@ export interface StandsFor {
 
 /** The name of a step's job. It includes a part of the job's id, so that it is unique even if a long service name is truncated. */
 export function stepJobName(service: string, number: number, jobId: string): string {
-  const suffix = `-pre-start-${number}-${jobId.slice(0, ID_CHARACTERS)}`
+  return jobName(service, `pre-start-${number}`, jobId)
+}
+
+export function oneOffName(service: string, jobId: string): string {
+  return jobName(service, 'run', jobId)
+}
+
+function jobName(service: string, purpose: string, jobId: string): string {
+  const suffix = `-${purpose}-${jobId.slice(0, ID_CHARACTERS)}`
   return service.slice(0, MAX_NAME - suffix.length).replace(/[-_]+$/, '') + suffix
 }
 
-/** Clients recognize a step's job by its name, because they do not see `preStartOf`. */
-export function isStepJobName(name: string): boolean {
+/** The replica that a job stands in for, if it runs a `pre_start` step or a one-off command; undefined for any other service. */
+export function standInOf(
+  service: { readonly preStartOf?: StepJob; readonly oneOff?: Pick<StepJob, 'standsFor'> } | undefined,
+): StandsFor | undefined {
+  return (service?.preStartOf ?? service?.oneOff)?.standsFor
+}
+
+/** Clients recognize such a job by its name, because they see neither `preStartOf` nor `oneOff`. */
+export function isStandInName(name: string): boolean {
   return NAME_SUFFIX.test(name)
 }
 

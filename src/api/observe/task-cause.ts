@@ -42,6 +42,11 @@ export function causeLine(cause: TaskCause | undefined, quoting: Quoting): strin
   return parts.filter((part) => part !== undefined).join('; ')
 }
 
+/** Docker's error for a task whose program has exited with this code. */
+export function exitText(exitCode: number): string {
+  return `task: non-zero exit (${exitCode})`
+}
+
 /** The cause followed by Docker's error: "out of memory (limit 64MiB); task: non-zero exit (137)". Either part may be empty. */
 export function withCause(error: string, cause: TaskCause | undefined, quoting: Quoting): string {
   const exitCode = /non-zero exit \((\d+)\)/.exec(error)?.[1]

@@ -6,8 +6,10 @@ import { networkCheckRoutes } from './cluster/networks/network-check-routes.ts'
 import { networkRoutes } from './cluster/networks/network-routes.ts'
 import { auditRoutes } from './cluster/rbac/audit-routes.ts'
 import { accessRoutes, exceptionRoutes, userRoutes } from './cluster/rbac/rbac-routes.ts'
+import { forwardRoutes } from './cluster/services/forward-routes.ts'
 import { httpRoutes } from './cluster/services/http-routes.ts'
 import { jobRoutes } from './cluster/services/job-routes.ts'
+import { oneOffRoutes } from './cluster/services/one-off-routes.ts'
 import { rebalanceRoutes } from './cluster/services/rebalance-routes.ts'
 import { releaseRoutes, stackRoutes } from './cluster/services/release-routes.ts'
 import { serviceRoutes } from './cluster/services/service-routes.ts'
@@ -58,6 +60,8 @@ export function apiRoutes(
     ...volumeArchiveRoutes(server),
     ...rebalanceRoutes(server),
     ...jobRoutes(server),
+    ...oneOffRoutes(server),
+    ...forwardRoutes(server),
     ...whyRoutes(server),
     ...statsRoutes(server),
     ...statusRoutes(server),

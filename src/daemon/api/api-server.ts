@@ -5,6 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { AS_HEADER } from '../../api/rbac/caller.ts'
+import { refusal } from '../../api/validation/refusal.ts'
 import { assert, CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
@@ -225,6 +226,8 @@ export class ApiServer {
 
   async #serveRaw(origin: Origin, parse: () => RawRequest): Promise<void> {
     try {
+      // Node's HTTP server no longer listens for errors here, and a client may reset the connection while its request waits.
+      origin.connection.on('error', () => {})
       const given = parse()
       const incoming = incomingRequestOf(origin, given, (name) => headerOf(given, name))
       const request = withoutHeaders(given, AUTHORIZER_HEADERS)
@@ -236,6 +239,7 @@ export class ApiServer {
 
   /** Passes on a request that takes over its connection (attach, exec), and returns the status of the response. */
   async #directRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
+    if (authorized.route?.place === 'raw') return authorized.route.handle(authorized, request)
     if (isOwnPath(authorized.target.path)) throw pageNotFound()
     const version = acceptedMinor(authorized.target.minor, (await this.#engine.knownLimits()).newestMinor)
     this.#brokenExecs.watch(authorized, request.client)
@@ -312,6 +316,8 @@ export class ApiServer {
         return route.handle(call)
       case 'manager':
         return this.#places.onManager(call, (state) => route.handle(call, state))
+      case 'raw':
+        throw refusal('this request needs the headers "Connection: Upgrade" and "Upgrade: tcp"')
       case 'leader':
         return this.#places.onLeader(call, (state) => route.handle(call, state))
     }

@@ -1,6 +1,7 @@
 // Creates tasks from a service's current spec.
 
 import { hasFeature } from '../../api/feature-levels.ts'
+import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
@@ -34,6 +35,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
   const template = spec.TaskTemplate ?? {}
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
   const detail = origin.detail?.slice(0, MAX_DETAIL)
+  const standsFor = standInOf(service)
   const [state, message] = awaitsAllocator(service)
     ? (['new', 'created'] as const)
     : (['pending', PENDING_MESSAGE] as const)
@@ -61,7 +63,8 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     ...(failures > 0 ? { failures } : {}),
     ...(request.followsPredecessor && { followsPredecessor: true }),
     ...(service.httpRole && { httpRole: service.httpRole }),
-    ...(service.preStartOf && { standsFor: service.preStartOf.standsFor }),
+    ...(standsFor && { standsFor }),
+    ...(service.oneOff && { oneOff: service.oneOff.task }),
     ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),
     ...(hasSocketRole(spec.Labels) && { hasRoleSocket: true }),
     ...(logDriver ? { logDriver } : {}),

@@ -18,6 +18,7 @@ import { hasEnded, isDown, isInvalidNode, isLive } from '../tasks/slots.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
 import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
+import { reconcileOneOff } from './one-off.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import type { ServiceTies } from './service-ties.ts'
@@ -111,6 +112,7 @@ export class ServiceController implements Controller {
       return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
     const plan = new ServicePlan(view, service, context, this.#ties)
     if (service.preStartOf) reconcileStepJob(plan, service.preStartOf, tasks)
+    else if (service.oneOff) reconcileOneOff(plan, service.oneOff, tasks)
     else if (service.jobStatus?.isIdle) reconcileIdleJob(plan, tasks)
     else RECONCILERS[serviceKind(service.spec)](plan, tasks)
     return plan.decision()

@@ -2,6 +2,7 @@
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
 import type { JobRun } from '../../api/cron/records.ts'
+import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { SCHEDULE } from '../../api/settings/schedules.ts'
@@ -16,8 +17,8 @@ import { oldestLoop, stuck } from './services.ts'
 import { failureText, isLoop, loopText, slotConditions } from './slot-conditions.ts'
 
 export function jobProblem(view: StoreView, job: Service, nowMs: number): ProblemJson | undefined {
-  // Skip `pre_start` jobs, whose failures are reported for their release, and jobs that a user has paused.
-  if (job.preStartOf || job.schedule?.pausedBy !== undefined) return undefined
+  // Skip `pre_start` jobs, whose release reports their failures, one-off commands, and jobs that a user has paused.
+  if (standInOf(job) || job.schedule?.pausedBy !== undefined) return undefined
   const finding =
     hangingRun(view, job, nowMs) ?? failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
   return finding && ofService(view, job, finding)

@@ -128,7 +128,7 @@ function node(stored: Node): Node {
 }
 
 function service(stored: Service, rights: Rights): Service {
-  const { spec, previousSpec, problem, rebalance, updateStatus, preStartOf, schedule } = stored
+  const { spec, previousSpec, problem, rebalance, updateStatus, preStartOf, oneOff, schedule } = stored
   const run = schedule?.runTemplate
   const shown = (text: string): string => withoutValues(text, spec, rights)
   return {
@@ -141,6 +141,7 @@ function service(stored: Service, rights: Rights): Service {
       schedule: { ...schedule, runTemplate: { ...run, spec: shownSpec(run.spec, rights), registryAuth: '' } },
     }),
     ...(preStartOf && { preStartOf: { ...preStartOf, standsFor: shownReplica(preStartOf.standsFor) } }),
+    ...(oneOff && { oneOff: { ...oneOff, standsFor: shownReplica(oneOff.standsFor) } }),
     ...(updateStatus?.Message && { updateStatus: { ...updateStatus, Message: shown(updateStatus.Message) } }),
     ...(problem && { problem: { ...problem, message: shown(problem.message) } }),
     ...(rebalance && { rebalance: { ...rebalance, message: shown(rebalance.message) } }),

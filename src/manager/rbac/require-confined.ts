@@ -1,6 +1,6 @@
 // Checks that a task is confined to its stack, because a command that runs in a task has all rights of that task.
 
-import type { Task } from '../../api/objects.ts'
+import type { SlotSpec } from '../../api/data-mounts.ts'
 import type { StoreView } from '../store/types.ts'
 import { serviceViolations } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
@@ -11,7 +11,7 @@ import { forbidden, isLocking, scopeOf } from './rules/violation.ts'
  * @param view the whole store
  * @throws {CodedError} FORBIDDEN if the task reaches its node or another stack
  */
-export function requireConfined(view: StoreView, task: Task): void {
+export function requireConfined(view: StoreView, task: SlotSpec): void {
   const spec = { Name: task.serviceName, Labels: task.serviceLabels, TaskTemplate: task.spec }
   const stack = stackIn(spec)
   const violation = stack === undefined ? OUTSIDE_STACKS : serviceViolations(spec, scopeOf(view, stack)).find(isLocking)

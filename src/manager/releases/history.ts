@@ -1,5 +1,6 @@
 // Reads the history of a stack, and compares its services with it.
 
+import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -16,9 +17,9 @@ export type Difference = 'none' | 'scale' | 'other'
 const REVISIONS = new WeakMap<readonly string[], ReadonlyMap<string, Revision>>()
 const DIFFERENCES = new WeakMap<Revision, { readonly specVersion: number; readonly difference: Difference }>()
 
-/** The stack's services by name, except those that no release contains: the jobs of `pre_start` steps, and the HTTP proxy. */
+/** The stack's services by name, except those that no release contains: the jobs that stand in for a replica, and the HTTP proxy. */
 export function releasedServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
-  const services = view.servicesOfStack(stack).filter(({ preStartOf, httpRole }) => !preStartOf && httpRole !== 'proxy')
+  const services = view.servicesOfStack(stack).filter((service) => !standInOf(service) && service.httpRole !== 'proxy')
   return new Map(services.map((service) => [service.spec.Name ?? '', service]))
 }
 

@@ -2,6 +2,7 @@
 
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
+import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
@@ -41,8 +42,8 @@ export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMou
 export function stays(view: StoreView, serviceId: string, mount: DataMount, volume?: Volume): boolean {
   const cluster = view.cluster()
   const service = view.get('service', serviceId)
-  // A `pre_start` step is always tied to its data: on an empty volume, it would succeed without doing its work.
-  if (service?.preStartOf && !mount.isBind) return true
+  // A `pre_start` step or a one-off command is always tied to its data: on an empty volume, it would succeed without doing its work.
+  if (standInOf(service) && !mount.isBind) return true
   return (
     labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ??
     (!mount.isBind && cluster?.volumesStay === true)

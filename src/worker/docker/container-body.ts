@@ -116,12 +116,15 @@ export function containerBody(resolved: ResolvedTask, options: ContainerBodyOpti
     User: spec.User,
     Tty: spec.TTY,
     OpenStdin: spec.OpenStdin,
+    // The input of a one-off command ends when its client's input does.
+    StdinOnce: task.oneOff && spec.OpenStdin,
     StopSignal: spec.StopSignal,
     StopTimeout: graceNs === undefined || graceNs === null ? undefined : Math.ceil(graceNs / 1e9),
     Healthcheck: spec.Healthcheck ?? undefined,
     ExposedPorts: ports.length > 0 ? Object.fromEntries(ports.map((port) => [portKey(port), {}])) : undefined,
     HostConfig: compact({
       ...resources(task.spec, spec),
+      ConsoleSize: task.oneOff?.consoleSize,
       GroupAdd: spec.Groups,
       PortBindings:
         published.length > 0 ? undefined : portBindings(ports, task.serviceLabels, options.hostAddresses ?? []),

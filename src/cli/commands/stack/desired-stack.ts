@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { writtenVolumes } from '../../../api/data-mounts.ts'
 import type { ServiceJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
-import { isStepJobName } from '../../../api/hooks/step-job.ts'
+import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
@@ -101,7 +101,7 @@ export function skippedJobWarnings({ services }: ComposeModel, only: readonly st
 /** Warns if a service was renamed in its file: without --prune, the old service keeps running, and both write to the same volumes. */
 export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
   const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
-  const surplus = current.filter(({ Name = '' }) => !isStepJobName(Name) && !wanted.some((spec) => spec.Name === Name))
+  const surplus = current.filter(({ Name = '' }) => !isStandInName(Name) && !wanted.some((spec) => spec.Name === Name))
   return surplus.flatMap((old) =>
     added.flatMap((next) =>
       writtenVolumes(next)

@@ -2,6 +2,7 @@
 // unchanged.
 
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
+import { standInOf } from '../../../api/hooks/step-job.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { ObjectsByKind } from '../../../api/objects.ts'
 import type { ReleasedService } from '../../../api/releases/json.ts'
@@ -36,7 +37,7 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
   const { objects } = await openBackup(context, flags, flags.text('from'))
   const all = <K extends Kind>(kind: K) => objects.flatMap((object) => (object.kind === kind ? [object as Of<K>] : []))
   const ofStack = ({ spec }: Of<Kind>) => spec.Labels?.[STACK_LABEL] === stack
-  const services = all('service').filter((service) => ofStack(service) && !service.preStartOf)
+  const services = all('service').filter((service) => ofStack(service) && !standInOf(service))
   const used = new Set(services.flatMap(({ spec }) => usedBy(spec)))
   const wanted = <K extends Exclude<Kind, 'service'>>(kind: K) =>
     all(kind).filter((object) => ofStack(object) || used.has(object.id))

@@ -39,6 +39,7 @@ export class Trail {
   #note = ''
   #hasRecord = false
   #isLeaders = false
+  #omitsChanges = false
 
   constructor(request: IncomingRequest & NamedRequest, options: TrailOptions) {
     this.#request = request
@@ -60,7 +61,7 @@ export class Trail {
       propose: async (transaction) => {
         if (this.#audited?.of !== proposer) this.#audited = { of: proposer, proposer: this.#audit({ view, proposer }) }
         try {
-          return await guard(this.#audited.proposer).propose(transaction)
+          return await guard(this.#omitsChanges ? proposer : this.#audited.proposer).propose(transaction)
         } catch (error) {
           this.#objects = changedObjects(view, transaction)
           throw error
@@ -82,6 +83,11 @@ export class Trail {
   /** Adds the program of an exec to the record. `body` is the parsed body of the request that creates the exec. */
   runs(body: unknown): void {
     this.#program = programOf(body)
+  }
+
+  /** The request's transactions get no record. This is for a routine write that follows from a recorded request, such as a lease's renewal. */
+  omitChanges(): void {
+    this.#omitsChanges = true
   }
 
   /**

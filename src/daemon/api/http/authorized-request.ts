@@ -27,6 +27,7 @@ export interface RequestTrail {
   concerns(kind: string, id: string): void
   notes(word: string): void
   runs(body: unknown): void
+  omitChanges(): void
   commit(): Promise<void>
   recordedByLeader(): void
 }

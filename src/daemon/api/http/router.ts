@@ -3,7 +3,9 @@
 
 import type { Action } from '../../../api/rbac/rights.ts'
 import type { ManagerState } from '../node-state.ts'
+import type { AuthorizedRequest } from './authorized-request.ts'
 import type { Call } from './call.ts'
+import type { RawRequest } from './raw-request.ts'
 
 /** `api` is the API itself (ping, version); `machine` is the node that answers, with its engine. */
 type RequestObject =
@@ -42,7 +44,7 @@ export interface RequestName {
   readonly recorded?: boolean
 }
 
-export type Route = NodeRoute | ClusterRoute
+export type Route = NodeRoute | ClusterRoute | RawRoute
 
 interface CommonRoute extends RequestName {
   /** The handler reads the request's body itself. */
@@ -59,6 +61,12 @@ interface NodeRoute extends CommonRoute {
 export interface ClusterRoute extends CommonRoute {
   readonly place: 'manager' | 'leader'
   readonly handle: (call: Call, state: ManagerState) => Promise<void>
+}
+
+interface RawRoute extends CommonRoute {
+  readonly place: 'raw'
+  /** Resolves with the status of the response, as soon as the connection has become a raw stream. */
+  readonly handle: (authorized: AuthorizedRequest, request: RawRequest) => Promise<number>
 }
 
 type RouteMaker<R extends Route> = (
@@ -89,6 +97,15 @@ export const managerRoute: RouteMaker<ClusterRoute> = (method, path, options, ha
 /** A route that the leader answers; other managers forward the request. */
 export const leaderRoute: RouteMaker<ClusterRoute> = (method, path, options, handle) => ({
   place: 'leader',
+  method,
+  path,
+  ...options,
+  handle,
+})
+
+/** A route of this node whose request takes over its connection. */
+export const rawRoute: RouteMaker<RawRoute> = (method, path, options, handle) => ({
+  place: 'raw',
   method,
   path,
   ...options,

@@ -2,16 +2,14 @@
 // request is rebuilt from decoded values, so that no header, parameter or byte of the caller's request reaches the engine.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Task, taskName } from '../../../api/objects.ts'
+import type { Task } from '../../../api/objects.ts'
 import { type Decoder, decodeBody, flag, list, object, text, texts, uint32 } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { RecentMap } from '../../../lib/collections/recent-map.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { seesEnvironment } from '../../../manager/rbac/hidden-values.ts'
-import { requireConfined } from '../../../manager/rbac/require-confined.ts'
 import { forbidden } from '../../../manager/rbac/rights-of.ts'
-import { wholeView } from '../../../manager/rbac/scoped-view.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { versionPrefix } from '../../engine/api-version.ts'
 import type { Engine } from '../../engine/engine.ts'
@@ -25,6 +23,7 @@ import { type Header, headerOf, type RawRequest, readRawBody } from '../http/raw
 import { requireManager } from '../node-state.ts'
 import type { ClusterEngines } from './cluster-engines.ts'
 import { EXECS_KEPT, findTask } from './cluster-view.ts'
+import { containerPath, enterTask, noSuchContainer, UPGRADE } from './task-access.ts'
 import { containerIdOf, inspectTaskContainer, listTaskContainers } from './task-containers.ts'
 
 interface ExecStart {
@@ -145,7 +144,7 @@ export class OwnTasks {
 
   #container(authorized: AuthorizedRequest, view: StoreView): Place {
     const task = taskNamed(view, authorized.id)
-    return this.#place(authorized, task, `/containers/${encodeURIComponent(containerIdOf(task))}`)
+    return this.#place(authorized, task, containerPath(task))
   }
 
   #exec(authorized: AuthorizedRequest, view: StoreView): Place {
@@ -156,17 +155,7 @@ export class OwnTasks {
   }
 
   #place(authorized: AuthorizedRequest, task: Task, path: string): Place {
-    authorized.trail.concerns('container', containerIdOf(task))
-    authorized.require(() => {
-      const { view } = requireManager(authorized.state())
-      // The stream continues if the task was deleted from the store, because its last lines may not have arrived yet.
-      const isGone = wholeView(view).get('task', task.id) === undefined
-      if (!isGone && !view.get('task', task.id)) throw noSuchContainer(taskName(task))
-      if (authorized.name.action === 'exec') requireConfined(wholeView(view), task)
-    })
-    const node = requireManager(authorized.state()).view.get('node', task.nodeId)
-    if (!node) throw new CodedError('NODE_UNREACHABLE', `the node of task ${taskName(task)} has left the cluster`)
-    return { engine: this.#engines.of(node), path, taskId: task.id }
+    return { engine: this.#engines.of(enterTask(authorized, task)), path, taskId: task.id }
   }
 
   async #createExec(
@@ -195,11 +184,6 @@ interface Place {
   readonly taskId: string
 }
 
-const UPGRADE: readonly Header[] = [
-  ['Connection', 'Upgrade'],
-  ['Upgrade', 'tcp'],
-]
-
 function headersOf({ caller }: AuthorizedRequest, body: Buffer): readonly Header[] {
   const content = { 'content-type': 'application/json', 'content-length': String(body.length) }
   return Object.entries({ host: 'docker', ...content, ...callerHeader(caller) })
@@ -214,8 +198,4 @@ function taskNamed(view: StoreView, reference: string): Task {
   const task = findTask(view, reference.replace(/^\//, ''))
   if (!task || containerIdOf(task) === '') throw noSuchContainer(reference)
   return task
-}
-
-function noSuchContainer(reference: string): CodedError {
-  return new CodedError('NO_SUCH_OBJECT', `No such container: ${reference}`)
 }

@@ -39,6 +39,8 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
     return event.old?.kind === 'volume' && object.kind === 'volume' ? volumeEvent(view, event.old, object) : undefined
   if (object.kind === 'release')
     return event.new && releaseEvent(event.old?.kind === 'release' ? event.old : undefined, object)
+  // Most updates of a one-off command's job only renew its lease.
+  if (object.kind === 'service' && object.oneOff && event.kind === 'update') return undefined
   const time = event.kind === 'create' ? object.meta.createdAt : object.meta.updatedAt
   const stored = event.kind === 'remove' ? nowMs : parseTime(time)
   return {

@@ -1,6 +1,7 @@
 // Runs, stops, pauses and resumes jobs. None of these changes a spec.
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { withEndedRun, withRun, withStartedRun } from '../../cron/run-history.ts'
@@ -14,7 +15,7 @@ import { isJob } from '../../tasks/service-settings.ts'
 import type { ControlContext } from '../context.ts'
 
 export function listJobs(view: StoreView): readonly Service[] {
-  return view.list('service').filter((service) => hasRuns(service) && !service.preStartOf)
+  return view.list('service').filter((service) => hasRuns(service) && !standInOf(service))
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT, INVALID_ARGUMENT */
@@ -32,6 +33,7 @@ export async function runJob(context: ControlContext, input: string, user: strin
     if (job.runs?.history.some((run) => run.requestId === requestId)) return job
     const { Name } = job.spec
     if (job.preStartOf) throw new CodedError('INVALID_ARGUMENT', `only a release runs ${Name}, a step of pre_start`)
+    if (job.oneOff) throw new CodedError('INVALID_ARGUMENT', `${Name} is a one-off command: repeat \`swarmctl run\``)
     const deployed = deployedRun(view, job)
     if (openRun(job) || (deployed && !deployed.outcome) || hasWorkingTask(view, job)) {
       const advice = job.schedule ? `job stop ${Name}\` ends it` : `service update --force ${Name}\` replaces it`

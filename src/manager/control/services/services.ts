@@ -74,6 +74,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     const current = find(view, 'service', request.service)
     if (current.preStartOf)
       throw invalidArgument(`${current.spec.Name} runs a pre_start step, which only a release repeats`)
+    if (current.oneOff) throw invalidArgument(`${current.spec.Name} runs a one-off command, and cannot be updated`)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
     const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../../api/container-labels.ts'
+import { standInOf } from '../../../api/hooks/step-job.ts'
 import { serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
 import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
@@ -48,7 +49,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   const pruned = withoutPruned(view, stack, wanted)
   for (const { Spec } of wanted.Services) requireAllowed(pruned, Spec)
   const isOwn = stack === ANY_STACK ? hasWantedName(wanted) : isOfStack(stack)
-  const services = view.list('service').filter((service) => isOwn(service) && !service.preStartOf)
+  const services = view.list('service').filter((service) => isOwn(service) && !standInOf(service))
   const ownIds = new Set(services.map(({ id }) => id))
   const others = (users: readonly Service[]) => users.some(({ id }) => !ownIds.has(id))
   const secrets = named(view, 'secret', isOwn, [

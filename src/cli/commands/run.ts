@@ -1,0 +1,168 @@
+// `swarmctl run` runs a one-off command in a new container of a service.
+
+import type { Duplex } from 'node:stream'
+import { ONE_OFF_RENEW_MS, type OneOffJson, type OneOffRequest } from '../../api/one-off.ts'
+import { poll } from '../../lib/async/poll.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
+import { errorCode } from '../../lib/errors.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import type { Command, Context } from '../command.ts'
+import { type ApiClient, DaemonError, isUnknownOpenRoute } from '../docker/client.ts'
+import { BROKEN_PIPE, CliError, ignoreCliError } from '../line/cli-error.ts'
+import { type Flags, switchType, textType } from '../line/flags.ts'
+import { type Attachment, commandOf, copyStreams, streamsOf } from './attached.ts'
+
+/** The exit code if the command did not start or its outcome is unknown, as in `docker run`. */
+const NOT_RUN = 125
+const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const
+const POLL_MS = 100
+/** How long the command waits for a node, and for the exit code after the output has ended. */
+const PATIENCE_MS = 30_000
+const REMOVAL_MS = 5_000
+
+interface Run extends Attachment {
+  readonly context: Context
+  /** aborts when the run is over, for whatever reason */
+  readonly signal: AbortSignal
+}
+
+async function run(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  const [service, Cmd] = commandOf(context, operands)
+  const streams = streamsOf(context, flags)
+  const entrypoint = flags.maybe('entrypoint')
+  const { rows = 0, columns = 0 } = context.stdout
+  const client = await context.client()
+  const id = await create(client, service, {
+    Cmd,
+    Tty: streams.isTerminal,
+    ...(streams.isTerminal && rows > 0 && { ConsoleSize: [rows, columns] }),
+    OpenStdin: streams.isInteractive,
+    ...(entrypoint !== undefined && { Entrypoint: [entrypoint] }),
+  })
+  const over = new AbortController()
+  const running: Run = { ...streams, client, context, path: `/swarmd/one-offs/${id}`, signal: over.signal }
+  try {
+    await Promise.race([runToEnd(running), renewLease(running), interruption(running)])
+  } finally {
+    over.abort()
+    // If this request fails, the lease expires.
+    await withinTime(context.clock, REMOVAL_MS, undefined, (signal) =>
+      client.text('DELETE', `/services/${id}`, { signal }),
+    ).catch(ignoreCliError)
+  }
+}
+
+async function create(client: ApiClient, service: string, body: OneOffRequest): Promise<string> {
+  try {
+    const path = `/swarmd/services/${encodeURIComponent(service)}/one-offs/create`
+    return (await client.json<{ ID: string }>('POST', path, { body })).ID
+  } catch (error) {
+    if (isUnknownOpenRoute(error))
+      throw new CliError('the daemon cannot run one-off commands: upgrade swarmd on every manager', NOT_RUN)
+    throw error instanceof CliError ? new CliError(error.message, NOT_RUN) : error
+  }
+}
+
+async function runToEnd(run: Run): Promise<void> {
+  const { client, context, path, signal } = run
+  await awaitContainer(run)
+  const connection = await client.hijack('POST', `${path}/attach`, { lasts: 'endless', signal })
+  connection.on('error', () => {})
+  signal.addEventListener('abort', () => connection.destroy())
+  await start(run, connection)
+  await copyStreams(context, connection, run)
+  const end = await awaitState(run, ({ State }) => State === 'exited' || State === 'failed', PATIENCE_MS)
+  if (!end) throw new CliError('the connection was lost while the command ran, so the command is stopped', NOT_RUN)
+  throwUnlessSuccess(end)
+}
+
+async function awaitContainer(run: Run): Promise<void> {
+  let reason = ''
+  const hasNode = ({ State, Reason }: OneOffJson): boolean => {
+    if (State === 'waiting' && Reason !== reason && Reason !== '') run.context.stderr.write(`waiting: ${Reason}\n`)
+    reason = Reason
+    return State !== 'waiting'
+  }
+  if (!(await awaitState(run, hasNode, PATIENCE_MS)))
+    throw new CliError(`the command got no node within ${PATIENCE_MS / 1000} seconds: ${reason}`, NOT_RUN)
+  const prepared = await awaitState(run, ({ State }) => State !== 'preparing')
+  if (prepared) throwUnlessSuccess(prepared)
+}
+
+async function start(run: Run, connection: Duplex): Promise<void> {
+  const { client, context, path, signal } = run
+  // The request can be repeated without harm, as it must be after an election.
+  const isStarted = await poll(context.clock, { everyMs: POLL_MS, withinMs: PATIENCE_MS, signal }, () =>
+    client.text('POST', `${path}/start`, { signal }).then(() => true, throwIfRefused),
+  )
+  if (!isStarted)
+    throw new CliError('the managers did not confirm the start of the command: see `swarmctl status`', NOT_RUN)
+  // The engine takes the size of a terminal only from a running container.
+  if (!run.isTerminal) return
+  await awaitState(run, ({ State }) => State !== 'created' || connection.readableLength > 0)
+}
+
+/** A failed request is repeated, because the managers may be electing a leader. */
+function awaitState(
+  run: Run,
+  isReached: (state: OneOffJson) => boolean,
+  withinMs = Infinity,
+): Promise<OneOffJson | undefined> {
+  const { client, context, path, signal } = run
+  return poll(context.clock, { everyMs: POLL_MS, withinMs, signal }, async () => {
+    const state = await client.json<OneOffJson>('GET', path, { signal }).catch(throwIfRefused)
+    return state && isReached(state) && state
+  })
+}
+
+function throwUnlessSuccess({ State, Reason, ExitCode = 0 }: OneOffJson): void {
+  if (State === 'failed') throw new CliError(`the command has failed: ${Reason}`, NOT_RUN)
+  if (ExitCode !== 0) throw new CliError(Reason, ExitCode)
+}
+
+async function renewLease({ client, context, path, signal }: Run): Promise<void> {
+  for (;;) {
+    await sleep(context.clock, ONE_OFF_RENEW_MS, signal)
+    if (signal.aborted) return
+    await withinTime(context.clock, ONE_OFF_RENEW_MS, signal, (limited) =>
+      client.text('POST', `${path}/renew`, { signal: limited }),
+    ).catch(throwIfRefused)
+  }
+}
+
+/** A `catch` handler that ignores the errors that may pass by themselves. */
+function throwIfRefused(error: unknown): undefined {
+  if (error instanceof DaemonError && error.status < 500) throw new CliError(error.message, NOT_RUN)
+  return ignoreCliError(error)
+}
+
+/** Rejects when the process gets a signal or its output is closed, so that the container is removed before the process ends. */
+function interruption({ context, signal }: Run): Promise<never> {
+  return new Promise((_resolve, reject) => {
+    for (const [name, exitCode] of Object.entries(SIGNAL_CODES)) {
+      const stop = (): void => reject(new CliError('', exitCode))
+      process.once(name, stop)
+      signal.addEventListener('abort', () => process.off(name, stop))
+    }
+    for (const output of [context.stdout, context.stderr])
+      output.once('error', (error) => reject(errorCode(error) === 'EPIPE' ? new CliError('', BROKEN_PIPE) : error))
+  })
+}
+
+export const runCommand: Command = {
+  name: 'run',
+  usage: '[OPTIONS] SERVICE [--] COMMAND [ARG...]',
+  summary: 'Run a one-off command in a new container of a service',
+  examples: `  swarmctl run -it shop_web -- ./manage.py shell
+  swarmctl run -i shop_db -- psql -h db < dump.sql
+  swarmctl run -it --entrypoint '' shop_web -- sh    # if the entrypoint crashes`,
+  flags: [
+    { name: 'entrypoint', type: textType, help: 'Overwrite the entrypoint of the service and its image' },
+    { name: 'interactive', short: 'i', type: switchType, help: 'Pass STDIN to the command' },
+    { name: 'tty', short: 't', type: switchType, help: 'Allocate a pseudo-TTY' },
+  ],
+  operands: { min: 1, max: undefined },
+  stopAtOperand: true,
+  completeOperand: 'service',
+  run,
+}

@@ -1,0 +1,77 @@
+// The requests of `swarmctl port-forward`. For each connection, a manager chooses a task of the service, and the task's node connects to the
+// port.
+
+import { LEVELS } from '../../../../api/feature-levels.ts'
+import type { Service, Task } from '../../../../api/objects.ts'
+import { refusal } from '../../../../api/validation/refusal.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { requireConfined } from '../../../../manager/rbac/require-confined.ts'
+import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
+import { find } from '../../../../manager/store/lookup.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { slotOf } from '../../../../manager/tasks/mount-settings.ts'
+import { isDown, isRunning } from '../../../../manager/tasks/slots.ts'
+import { spliced } from '../../../../worker/streams/node-stream.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
+import { ContainerPorts } from '../../engine/container-ports.ts'
+import type { AuthorizedRequest } from '../../http/authorized-request.ts'
+import { sendEmpty } from '../../http/call.ts'
+import { managerRoute, type Route, rawRoute } from '../../http/router.ts'
+import { requireManager } from '../../node-state.ts'
+import type { ServerContext } from '../../server-context.ts'
+import { ClusterEngines, nameOf } from '../../view/cluster-engines.ts'
+import { containerPath, enterTask, upgradeAtNode } from '../../view/task-access.ts'
+
+const FORWARD = '/swarmd/services/{id}/forward'
+const UPGRADED = 'HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n'
+
+export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
+  const engines = new ClusterEngines(server.cluster, server.clock)
+  const ports = new ContainerPorts(server.engine, server.clock)
+  return [
+    // Lets the client find a wrong name or a missing right before it listens.
+    managerRoute('GET', FORWARD, { action: 'exec', object: 'service' }, async (call, { view }) => {
+      const service = find(view, 'service', call.id)
+      if (call.rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
+      sendEmpty(call, 204)
+    }),
+    rawRoute('POST', FORWARD, { action: 'exec', object: 'service' }, async (authorized, request) => {
+      const port = portOf(authorized)
+      const { view } = requireManager(authorized.state())
+      const task = taskToReach(view, find(view, 'service', authorized.id))
+      const node = enterTask(authorized, task)
+      if ((node.olderLevel ?? LEVELS.portForward) < LEVELS.portForward)
+        throw new CodedError('UNIMPLEMENTED', `node ${nameOf(node)} cannot forward ports: upgrade its swarmd`)
+      if (authorized.rights.role !== 'admin') await authorized.trail.commit()
+      return upgradeAtNode(authorized, request, engines.of(node), `/swarmd${containerPath(task)}/connect?port=${port}`)
+    }),
+    rawRoute(
+      'POST',
+      '/swarmd/containers/{id}/connect',
+      { action: 'administer', object: 'container' },
+      async (authorized, { client }) => {
+        const socket = await ports.connect(authorized.id, portOf(authorized))
+        client.write(UPGRADED)
+        void spliced(client, socket)
+        return 101
+      },
+    ),
+  ]
+}
+
+/** Prefers a ready task, and then the lowest slot, so that the connections of one session normally reach the same task. */
+function taskToReach(view: StoreView, { id, spec }: Service): Task {
+  const [task] = view
+    .tasksOfService(id)
+    .filter((one) => isRunning(one) && !isDown(view.get('node', one.nodeId)))
+    .sort((a, b) => Number(a.status.isNotReady ?? false) - Number(b.status.isNotReady ?? false) || a.slot - b.slot)
+  if (task) return task
+  throw new CodedError('UNAVAILABLE', `no task of ${spec.Name} is running: \`swarmctl why ${spec.Name}\` says why`)
+}
+
+function portOf({ target, trail }: AuthorizedRequest): number {
+  const text = target.query.get('port') ?? ''
+  if (!/^[1-9]\d{0,4}$/.test(text) || Number(text) > 65_535) throw refusal('port must be a number from 1 to 65535')
+  trail.notes(`port=${text}`)
+  return Number(text)
+}

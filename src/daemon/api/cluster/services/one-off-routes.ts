@@ -1,0 +1,75 @@
+// `/swarmd/one-offs`: the requests of `swarmctl run`. The client creates a job, attaches to its container, starts that, and renews the
+// job's lease until it has the exit code.
+
+import type { Task } from '../../../../api/objects.ts'
+import type { OneOffRequest } from '../../../../api/one-off.ts'
+import { flag, list, object, texts, uint32 } from '../../../../api/validation/decode.ts'
+import { CodedError } from '../../../../lib/errors.ts'
+import { createOneOff, findOneOff, oneOffJson, renewOneOff } from '../../../../manager/control/services/one-offs.ts'
+import { redactedText } from '../../../../manager/rbac/scoped-view.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import type { StreamAccess } from '../../cluster-access.ts'
+import { decodeJson, parameter, sendAnswer, sendEmpty, sendJson } from '../../http/call.ts'
+import { callerHeader } from '../../http/passed-headers.ts'
+import { leaderRoute, managerRoute, type Route, rawRoute } from '../../http/router.ts'
+import { requireManager } from '../../node-state.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+import { ClusterEngines } from '../../view/cluster-engines.ts'
+import { containerPath, enterTask, upgradeAtNode } from '../../view/task-access.ts'
+
+const decoder = object<OneOffRequest>({
+  Cmd: texts,
+  Entrypoint: texts,
+  Tty: flag,
+  ConsoleSize: list(uint32, 0),
+  OpenStdin: flag,
+})
+const recorded = { action: 'exec', object: 'service' } as const
+const unrecorded = { ...recorded, recorded: false } as const
+
+export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
+  const engines = new ClusterEngines(server.cluster, server.clock)
+  return [
+    leaderRoute('POST', '/swarmd/services/{id}/one-offs/create', recorded, async (call, state) => {
+      const request = decodeJson(call, decoder)
+      call.authorized.trail.runs(request)
+      sendJson(call, 201, { ID: await createOneOff(controlOf(server, state, call), call.id, request) })
+    }),
+    managerRoute('GET', '/swarmd/one-offs/{id}', unrecorded, async (call, { view }) => {
+      const json = oneOffJson(view, call.id)
+      sendJson(call, 200, { ...json, Reason: redactedText(view, json.Reason) })
+    }),
+    rawRoute('POST', '/swarmd/one-offs/{id}/attach', recorded, async (authorized, request) => {
+      const task = taskOf(requireManager(authorized.state()).view, authorized.id)
+      const engine = engines.of(enterTask(authorized, task))
+      authorized.trail.runs({ Cmd: task.spec.ContainerSpec?.Args })
+      if (authorized.rights.role !== 'admin') await authorized.trail.commit()
+      const stdin = task.spec.ContainerSpec?.OpenStdin ? '&stdin=1' : ''
+      const url = `${containerPath(task)}/attach?stream=1&stdout=1&stderr=1${stdin}`
+      return upgradeAtNode(authorized, request, engine, url)
+    }),
+    managerRoute('POST', '/swarmd/one-offs/{id}/resize', unrecorded, async (call, { view }) => {
+      const task = taskOf(view, call.id)
+      const engine = engines.of(enterTask(call.authorized, task))
+      const size = new URLSearchParams({ h: parameter(call, 'h'), w: parameter(call, 'w') })
+      const url = await engine.versionedUrl(`${containerPath(task)}/resize?${size.toString()}`)
+      sendAnswer(call, await engine.get(url, 'POST', call.signal, callerHeader(call.caller)))
+    }),
+    leaderRoute('POST', '/swarmd/one-offs/{id}/start', unrecorded, async (call, state) => {
+      call.authorized.trail.omitChanges()
+      await renewOneOff(controlOf(server, state, call), call.id, { mayStart: true })
+      sendEmpty(call, 204)
+    }),
+    leaderRoute('POST', '/swarmd/one-offs/{id}/renew', unrecorded, async (call, state) => {
+      call.authorized.trail.omitChanges()
+      await renewOneOff(controlOf(server, state, call), call.id)
+      sendEmpty(call, 204)
+    }),
+  ]
+}
+
+function taskOf(view: StoreView, id: string): Task {
+  const [task] = view.tasksOfService(findOneOff(view, id).id)
+  if (task?.status.container?.ContainerID) return task
+  throw new CodedError('CONFLICT', 'the one-off command has no container yet: wait until its state is "created"')
+}

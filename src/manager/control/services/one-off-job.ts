@@ -1,0 +1,108 @@
+// Builds the job of a one-off command. Like the job of a `pre_start` step, it acts as one replica of the service, but gets no traffic.
+
+import { containerLabel } from '../../../api/container-labels.ts'
+import { dataMounts } from '../../../api/data-mounts.ts'
+import { storedServiceSpec } from '../../../api/defaults.ts'
+import { oneOffName, type StandsFor } from '../../../api/hooks/step-job.ts'
+import type { Service, Task } from '../../../api/objects.ts'
+import type { OneOffRequest } from '../../../api/one-off.ts'
+import { VOLUME } from '../../../api/settings/volumes.ts'
+import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { validateServiceSize } from '../../../api/validation/sizes.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
+import { newService, type Writer } from '../../specs/service-changes.ts'
+import { checkStart } from '../../specs/start-checks.ts'
+import type { StoreView } from '../../store/types.ts'
+import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
+import { isJob } from '../../tasks/service-settings.ts'
+import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
+import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/stand-in.ts'
+
+const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), VOLUME.writers.label, 'io.swarmctl.network-of']
+
+/** @throws {CodedError} CONFLICT if a volume's only writer is another task; the errors of an invalid spec */
+export function oneOffJob(
+  view: StoreView,
+  writer: Writer,
+  { id, service, request }: { readonly id: string; readonly service: Service; readonly request: OneOffRequest },
+): Service {
+  const standsFor = replicaOf(wholeView(view), service.spec, service, service.id)
+  requireNoSoleWriter(wholeView(view), service, standsFor)
+  const wanted: ServiceSpec = {
+    ...STAND_IN_MODE,
+    Labels: standInLabels(service.spec, ALSO_KEPT),
+    TaskTemplate: taskSpec(service, request, nodeOfLocalData(view, service, standsFor)),
+  }
+  const spec = storedServiceSpec(wanted, oneOffName(standsFor.serviceName, id))
+  validateServiceSize(spec, undefined)
+  checkStart(view, spec, undefined)
+  // The job mounts no volume that the service does not, so the service's `plainVolumes` apply whoever runs the command.
+  const { plainVolumes: _all, ...job } = newService(writer, id, spec, service.registryAuth)
+  return {
+    ...job,
+    ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),
+    oneOff: {
+      task: request.ConsoleSize?.length === 2 ? { consoleSize: request.ConsoleSize } : {},
+      standsFor,
+      renewedAt: formatTime(writer.wallMs),
+    },
+  }
+}
+
+function taskSpec({ spec }: Service, request: OneOffRequest, nodeId: string | undefined): TaskSpec {
+  const { TaskTemplate: template = {} } = spec
+  const container: ContainerSpec = {
+    ...template.ContainerSpec,
+    ...(request.Entrypoint?.length && { Command: request.Entrypoint }),
+    Args: request.Cmd ?? [],
+    TTY: request.Tty ?? false,
+    OpenStdin: request.OpenStdin ?? false,
+    Healthcheck: { Test: ['NONE'] },
+  }
+  const task = standInTask(template, container, spec.Labels?.[STACK_LABEL])
+  const Constraints = [...(task.Placement?.Constraints ?? []), `node.id==${nodeId}`]
+  return {
+    ...task,
+    ...(nodeId && { Placement: { ...task.Placement, Constraints } }),
+    // The output is for the client alone. It may be a whole database dump, which must not stay in a log.
+    LogDriver: { Name: 'none' },
+  }
+}
+
+/**
+ * The node of the replica's task, if the replica has data that no volume record ties to a node: a bind mount, or the volume of a service
+ * without numbered slots.
+ */
+function nodeOfLocalData(view: StoreView, service: Service, { slot }: StandsFor): string | undefined {
+  const mounts = service.spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  if (!mounts.some(({ Type = 'volume' }) => Type === 'bind' || (Type === 'volume' && slot === 0))) return undefined
+  const placed = view.tasksOfSlot(service.id, slot).filter(({ nodeId }) => view.get('node', nodeId))
+  return (newest(placed.filter(isRunning)) ?? newest(placed))?.nodeId
+}
+
+/** Refuses the command at once, because its task would wait for the volume for as long as the other writer exists. */
+function requireNoSoleWriter(view: StoreView, service: Service, { serviceName: name, slot }: StandsFor): void {
+  for (const mount of dataMounts(slotOf(service, slot))) {
+    if (!mount.writes || mount.isBind) continue
+    const isWriter = (task: Task): boolean =>
+      isLive(task) &&
+      !hasEnded(task) &&
+      dataMounts(task).some((one) => one.writes && one.name === mount.name) &&
+      (task.soleWriterOf?.includes(mount.name) || mountSettings(view, service.id, mount, undefined).hasOneWriter)
+    const others = view
+      .servicesMounting(mount.source)
+      .filter(({ oneOff }) => oneOff?.standsFor.serviceId === service.id)
+    const writer = [service, ...others].find(({ id }) => view.tasksOfService(id).some(isWriter))
+    if (!writer) continue
+    const advice = isJob(writer.spec)
+      ? 'wait until it has ended'
+      : `run the command in its container with \`swarmctl exec ${name} -- COMMAND\`, or stop it first with \`swarmctl service scale ${name}=0\``
+    throw new CodedError(
+      'CONFLICT',
+      `volume ${mount.name} allows one writer (${VOLUME.writers.label}=1), which is ${writer.spec.Name}: ${advice}`,
+    )
+  }
+}
