@@ -37,8 +37,8 @@ function sized(root: string, name: string, sizeBytes: number): void {
 }
 
 t.test('contents and modes decide the secrets; times and the place of the project do not', async (t) => {
-  const conf = { 'run.sh': 'true', empty: '', sub: {} }
-  const both = t.testdir({ one: { conf }, two: { conf } })
+  const project = () => ({ conf: { 'run.sh': 'true', empty: '', sub: {} } })
+  const both = t.testdir({ one: project(), two: project() })
   const [one, two] = [join(both, 'one'), join(both, 'two')]
   for (const root of [one, two]) symlinkSync('run.sh', join(root, 'conf/link'))
   utimesSync(join(two, 'conf/run.sh'), 1, 1)
@@ -65,14 +65,16 @@ t.test('the largest file fits into valid secrets, which its mounts share', async
 })
 
 t.test('what cannot travel is refused with its name', async (t) => {
-  const root = join(t.testdir({ outside: '', project: { pipes: {} } }), 'project')
+  const root = join(t.testdir({ outside: '', project: { pipes: {}, links: {} } }), 'project')
   sized(root, 'large', PROJECT_LIMITS.mountBytes + 1)
   for (const name of ['a', 'b', 'c']) sized(root, name, PROJECT_LIMITS.fileBytes * 0.375)
   symlinkSync('../outside', join(root, 'link'))
+  symlinkSync('../../outside', join(root, 'links/l'))
   execFileSync('mkfifo', [join(root, 'pipes/p')])
   t.throws(() => packed(root, 'large'), /\.\/large cannot travel with the release: it has more than 16MiB; mount only/)
   t.throws(() => packed(root, 'a', 'b', 'c'), /more than 32MiB together/)
   t.throws(() => packed(root, 'link'), /\.\/link cannot .* outside the project/)
+  t.throws(() => packed(root, 'links'), /\.\/links\/l cannot .* outside the project/)
   t.throws(() => packed(root, 'pipes'), /\.\/pipes\/p cannot .* socket, pipe or device/)
 })
 

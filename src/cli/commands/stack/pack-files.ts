@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { encodePack, MODE_BITS, type PackEntry } from '../../../api/file-pack.ts'
 import { PROJECT_LIMITS } from '../../../api/project-limits.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
@@ -14,7 +14,8 @@ import { CliError } from '../../line/cli-error.ts'
 export const SMALLER_MOUNTS = 'mount only what the service reads, build the files into its image, or mount them as data'
 
 /**
- * If `source` is a link, packs what it leads to, as a bind mount would. Links below it stay links, so their targets are never read.
+ * If `source` is a link, packs what it leads to, as a bind mount would. Links below it stay links, and must not leave the project
+ * or, if `source` itself lies outside the project, that folder.
  * @param root the project's folder
  * @throws {CliError}
  */
@@ -25,13 +26,23 @@ export function packFiles(root: string, source: string): Buffer {
   const entries: PackEntry[] = []
   let contentBytes = 0
 
+  function requireInside(top: string, path: string, target: string): void {
+    const bounds = isOutside(root, source) ? top : realpathSync(root)
+    if (isOutside(bounds, resolve(dirname(join(top, path)), target)))
+      throw refusal(path, `it is a link to ${printable(target)}, outside the project; copy that into the project`)
+  }
+
   function add(top: string, path: string): void {
     if (entries.length === PROJECT_LIMITS.mountFiles) throw tooLarge(`${PROJECT_LIMITS.mountFiles} files and folders`)
     const file = join(top, path)
     const stats = lstatSync(file)
     const place = { path, mode: stats.mode & MODE_BITS, uid: stats.uid, gid: stats.gid }
-    if (stats.isSymbolicLink()) entries.push({ kind: 'link', ...place, mode: 0o777, target: readlinkSync(file) })
-    else if (stats.isFile()) {
+    if (stats.isSymbolicLink()) {
+      const target = readlinkSync(file)
+      requireInside(top, path, target)
+      // Linux ignores the mode of a link, and macOS gives it another one.
+      entries.push({ kind: 'link', ...place, mode: 0o777, target })
+    } else if (stats.isFile()) {
       contentBytes += stats.size
       if (contentBytes > PROJECT_LIMITS.mountBytes) throw tooLarge(bytesSize(PROJECT_LIMITS.mountBytes))
       entries.push({ kind: 'file', ...place, content: readFileSync(file) })
@@ -46,8 +57,7 @@ export function packFiles(root: string, source: string): Buffer {
 
   try {
     const top = realpathSync(source)
-    if (isOutside(realpathSync(root), top) && !isOutside(root, source))
-      throw refusal('', `it is a link to ${printable(top)}, outside the project; copy that into the project`)
+    requireInside(top, '', top)
     add(top, '')
   } catch (error) {
     if (error instanceof CliError || errorCode(error) === undefined) throw error
