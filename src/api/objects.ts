@@ -396,6 +396,8 @@ export interface Task extends Base {
   readonly standsFor?: StandsFor
   /** only on the task of a one-off command */
   readonly oneOff?: OneOffTask
+  /** The task on the same node in whose network namespace this task runs (manager/tasks/pods.ts). It never changes. */
+  readonly joinedTaskId?: string
   /** why the task was created */
   readonly origin?: TaskOrigin
   /**

@@ -26,6 +26,11 @@ export function checksReadiness(labels: Labels | undefined): boolean {
   return settingValue(SERVICE.healthCheck, labels) === 'readiness'
 }
 
+/** The name of the service whose tasks own the network namespace in which this service's tasks run; undefined if they have their own. */
+export function networkOwnerName(labels: Labels | undefined): string | undefined {
+  return settingValue(SERVICE.networkOf, labels)
+}
+
 export function pullPolicy(labels: Labels | undefined): PullPolicy {
   return settingValue(SERVICE.pullPolicy, labels)
 }

@@ -5,7 +5,7 @@ import { taskHookLabel } from './hooks/task-hooks.ts'
 import type { Task } from './objects.ts'
 import { SOCKET_ROLE_LABEL } from './rbac/socket-role.ts'
 import { hasSecretVariables } from './secret-variables.ts'
-import { checksReadiness } from './service-labels.ts'
+import { checksReadiness, networkOwnerName } from './service-labels.ts'
 import { SERVICE } from './settings/services.ts'
 import { hasSocketRole } from './socket-checks.ts'
 
@@ -22,6 +22,7 @@ export function workerNeed({
   standsFor,
   oneOff,
 }: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor' | 'oneOff'>): WorkerNeed | undefined {
+  if (networkOwnerName(serviceLabels)) return { level: LEVELS.pods, what: SERVICE.networkOf.label }
   if (oneOff) return { level: LEVELS.oneOffs, what: 'swarmctl run' }
   if (standsFor) return { level: LEVELS.hooks, what: 'pre_start' }
   if (checksReadiness(serviceLabels)) return { level: LEVELS.readiness, what: SERVICE.healthCheck.label }

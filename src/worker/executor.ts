@@ -44,6 +44,8 @@ export interface ResolvedTask {
   readonly networks: ReadonlyMap<string, Network>
   /** the credentials for the registry, as the header X-Registry-Auth contains them; empty if there are none */
   readonly registryAuth: string
+  /** the container of `task.joinedTaskId` */
+  readonly joinedContainerId?: string | undefined
 }
 
 export interface MissingImage {

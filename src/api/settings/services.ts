@@ -119,6 +119,14 @@ export const SERVICE = {
     ),
     role: 'deployer',
   }),
+  networkOf: row({
+    label: 'io.swarmctl.network-of',
+    help: 'the service of the same stack in whose network namespace the tasks run',
+    format: formatOf('the full name of a service', [], (text) => /^[a-zA-Z0-9][\w.-]{0,62}$/.exec(text)?.[0]),
+    unset: 'their own',
+    level: LEVELS.pods,
+    role: 'deployer',
+  }),
   preStart: row({
     label: PRE_START_LABEL,
     help: 'the steps that run before the service starts',

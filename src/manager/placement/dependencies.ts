@@ -1,12 +1,15 @@
 // Start order of services: a service's first tasks wait until other services have started, are healthy or have completed
 // (api/depends-on.ts). The order matters only for the first deployment, so a service no longer waits once one of its containers has
-// started. Services that depend on each other in a circle do not wait, because none of them would ever start.
+// started. Services that depend on each other in a circle do not wait, because none of them would ever start. In a pod,
+// every task of a joiner waits for a task of the owner.
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
-import { compareTaskStates } from '../../api/spec.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
+import { compareTaskStates, type Labels } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
+import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { jobSize } from '../tasks/service-settings.ts'
 import { isRunning } from '../tasks/slots.ts'
 
@@ -20,13 +23,9 @@ export interface Waiting {
 
 /** Returns what the service's tasks have to wait for; undefined if they may start. */
 export function waitsFor(view: StoreView, service: Service | undefined): Waiting | undefined {
-  const needed = dependenciesOf(service?.spec.Labels)
-  if (!service || needed.length === 0 || view.tasksOfService(service.id).some(hasStarted)) return undefined
-  const missing = needed.flatMap((one) => {
-    if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
-    const what = missingOf(view, one)
-    return what === undefined ? [] : [{ Name: one.service, Until: what }]
-  })
+  if (!service) return undefined
+  const unmet = unmetDependencies(view, service)
+  const missing = unmet.length > 0 ? unmet : missingOwner(view, service)
   if (missing.length === 0) return undefined
   return {
     text: awaitedText(missing),
@@ -35,12 +34,36 @@ export function waitsFor(view: StoreView, service: Service | undefined): Waiting
   }
 }
 
+function unmetDependencies(view: StoreView, service: Service): readonly AwaitedService[] {
+  const needed = dependenciesOf(service.spec.Labels)
+  if (needed.length === 0 || view.tasksOfService(service.id).some(hasStarted)) return []
+  return needed.flatMap((one) => {
+    if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
+    const what = missingOf(view, one)
+    return what === undefined ? [] : [{ Name: one.service, Until: what }]
+  })
+}
+
+function missingOwner(view: StoreView, { spec }: Service): readonly AwaitedService[] {
+  const Name = networkOwnerName(spec.Labels)
+  if (Name === undefined) return []
+  const owner = ownerOf(view, spec.Labels)
+  if (!owner) return [{ Name, Until: 'created' }]
+  return view.tasksOfService(owner.id).some(isJoinable) ? [] : [{ Name, Until: 'started' }]
+}
+
+/** The names of all services without which a service with these labels does not start. */
+export function neededNames(labels: Labels | undefined): readonly string[] {
+  const owner = networkOwnerName(labels)
+  return [...dependenciesOf(labels).map(({ service }) => service), ...(owner === undefined ? [] : [owner])]
+}
+
 /** Whether `name` is `other`, or depends on it directly or indirectly. */
 function dependsOn(view: StoreView, name: string, other: string): boolean {
   const names = new Set([name])
   for (const each of names) {
     if (each === other) return true
-    for (const { service } of dependenciesOf(view.byName('service', each)?.spec.Labels)) names.add(service)
+    for (const needed of neededNames(view.byName('service', each)?.spec.Labels)) names.add(needed)
   }
   return false
 }

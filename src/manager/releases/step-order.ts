@@ -5,6 +5,7 @@ import { dependenciesOf } from '../../api/depends-on.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
+import { neededNames } from '../placement/dependencies.ts'
 
 /** @returns a function that gives the steps for which a step waits */
 export function holdersIn(
@@ -14,7 +15,9 @@ export function holdersIn(
   const byName = new Map(steps.filter(({ action }) => action !== 'remove').map((step) => [step.service, step]))
   const needs = (step: ReleaseStep): readonly ReleaseStep[] =>
     dependenciesOf(specOf(step.service)?.Labels).flatMap(({ service }) => byName.get(service) ?? [])
-  const circles = strongComponents(byName.values(), needs)
+  const circles = strongComponents(byName.values(), (step) =>
+    neededNames(specOf(step.service)?.Labels).flatMap((name) => byName.get(name) ?? []),
+  )
   const known = new Map<ReleaseStep, readonly ReleaseStep[]>()
 
   const isOpenMigration = (step: ReleaseStep, other: ReleaseStep): boolean =>

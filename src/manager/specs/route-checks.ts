@@ -4,6 +4,7 @@ import { httpSettings } from '../../api/http/proxy-settings.ts'
 import type { Service } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import { orElse } from '../../api/routes/route-values.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
@@ -14,6 +15,7 @@ import { externalAccount, givenCertificate, resolvedSteps, taskTrust } from '../
 import { RoutePeers } from '../http/route-peers.ts'
 import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
+import { ownNetworkSetting } from './joiner-checks.ts'
 
 const MAX_GAPS = 8
 
@@ -35,6 +37,8 @@ export function withRoutesChecked(view: StoreView, service: Service, before?: Se
   }
   const read = routeReader(view)
   const { routes, problems } = read(spec)
+  const owner = networkOwnerName(spec.Labels)
+  if (owner !== undefined && routes.length > 0) throw ownNetworkSetting(owner, 'routes')
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
     // Refuse only a new problem. One that the service had before, such as an unknown option, disables the routes but must not block
     // updates.

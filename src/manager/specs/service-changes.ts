@@ -21,6 +21,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { nextLogin } from '../tasks/next-login.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
+import { checkJoiner } from './joiner-checks.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
 import { withRoutesChecked } from './route-checks.ts'
 import { referenceChecks, withNetworkIds } from './service-checks.ts'
@@ -38,6 +39,7 @@ export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, c
   validateServiceSize(stored, current?.spec)
   validateServiceSpec(stored, { before: current?.spec })
   checkStart(view, stored, current?.spec)
+  checkJoiner(stored)
   checkContainerOptions(view, stored)
   requireServiceLabelLevels(view, stored, current?.spec)
   checkSchedule(view, stored, current?.spec)

@@ -4,6 +4,7 @@
 import type { Service, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { currentRun } from './job-runs.ts'
+import { hasLostNetwork } from './pods.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'
 
@@ -15,6 +16,7 @@ const RESTARTS_IN_A_RUN = 2
 
 export function shouldRestart(service: Service, task: Task, slotTasks: readonly Task[]): boolean {
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
+  if (hasLostNetwork(task) && !isJob(service.spec)) return true
   if (condition === 'none') return false
   const succeeded = task.status.state === 'complete'
   // A completed task of a job must not run again, so for jobs the condition `any` acts like `on-failure`.

@@ -4,7 +4,7 @@ import { sameContainerOptions } from '../../api/container-labels.ts'
 import { sameTaskHooks } from '../../api/hooks/task-hooks.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { sameHostAddresses } from '../../api/publish-addresses.ts'
-import { checksReadiness } from '../../api/service-labels.ts'
+import { checksReadiness, networkOwnerName } from '../../api/service-labels.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -62,6 +62,7 @@ function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   // The proxy cannot reach a task that was created before the service's first route.
   if (httpRole && !task.httpRole) return 'other'
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'
+  if (networkOwnerName(spec.Labels) !== networkOwnerName(task.serviceLabels)) return 'other'
   if (!sameTaskHooks(spec.Labels, task.serviceLabels)) return 'other'
   if (checksReadiness(spec.Labels) !== checksReadiness(task.serviceLabels)) return 'other'
   // A running container keeps the Docker socket that it has mounted, so adding or removing the socket's role needs a new task. Changing the

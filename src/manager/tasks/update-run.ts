@@ -6,6 +6,7 @@ import type { Service, UpdateProgress } from '../../api/objects.ts'
 import type { UpdateState } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings, slotOf } from './mount-settings.ts'
+import { podOf } from './pods.ts'
 import { currentUpdateSettings, isJob } from './service-settings.ts'
 import { mayRun } from './slots.ts'
 
@@ -38,9 +39,12 @@ export function runOf(
   return state === undefined || !progress ? { kind: 'beginning' } : { kind: 'running', id: progress.id }
 }
 
-/** Whether a new task starts before the old one stops. A volume that allows only one writer overrules the service's order `start-first`. */
+/**
+ * Whether a new task starts before the old one stops. A volume that allows only one writer overrules the service's order `start-first`. So
+ * does a pod: two tasks of a joiner would need the same ports, and a new task of the owner would lack its joiners.
+ */
 export function startsFirst(view: StoreView, service: Service): boolean {
-  if (currentUpdateSettings(service).order !== 'start-first') return false
+  if (currentUpdateSettings(service).order !== 'start-first' || podOf(view, service).length > 1) return false
   const written = dataMounts(slotOf(service, 1)).filter(({ writes }) => writes)
   if (written.length === 0) return true
   const hasOneWriter = written.some((mount) =>

@@ -4,6 +4,7 @@
 import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import type { VolumeFillJson } from '../../api/volumes/json.ts'
 import { labelledToStay, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -79,12 +80,14 @@ function requireFollowers(view: StoreView, users: readonly User[], name: string)
   }
 }
 
-/** The given users, and all that share a volume with one of them, also through others. */
+/** The given users, and all that share a volume or a network namespace with one of them, also through others. */
 function groupOf(all: readonly User[], first: readonly User[]): readonly User[] {
   const group = new Set(first)
-  for (const { mounts } of group)
-    for (const other of all)
-      if (!isGlobal(other.service.spec) && mounts.some(({ name }) => mountOf(other, name))) group.add(other)
+  const joins = (a: User, b: User): boolean => networkOwnerName(a.task.serviceLabels) === b.task.serviceName
+  const shares = (a: User, b: User): boolean =>
+    a.mounts.some(({ name }) => mountOf(b, name)) || joins(a, b) || joins(b, a)
+  for (const user of group)
+    for (const other of all) if (!isGlobal(other.service.spec) && shares(user, other)) group.add(other)
   return [...group]
 }
 

@@ -4,6 +4,7 @@ import { commandHooks } from '../../api/hooks/task-hooks.ts'
 import { type Task, taskName } from '../../api/objects.ts'
 import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/publish-addresses.ts'
 import { SECRET_VARIABLES_LABEL } from '../../api/secret-variables.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import { hasSocketRole, isSocketMount } from '../../api/socket-checks.ts'
 import type {
   ContainerSpec,
@@ -343,8 +344,14 @@ function securityOptions(privileges: Privileges): readonly string[] | undefined 
   return options.length > 0 ? options : undefined
 }
 
-/** The predefined network that the task requests. undefined: the engine's default bridge, as for a Swarm service without networks. */
+/**
+ * The container that the task joins, or the predefined network that it requests. undefined: the engine's default bridge, as for a Swarm
+ * service without networks.
+ */
 function networkMode(resolved: ResolvedTask): string | undefined {
+  if (resolved.joinedContainerId) return `container:${resolved.joinedContainerId}`
+  const owner = networkOwnerName(resolved.task.serviceLabels)
+  if (owner) throw taskFailed(`the task has to share the network of ${owner}, but got no task of that service`)
   const names = predefinedNetworks(resolved)
   if (names.length > 1) throw taskFailed(`a task can use only one of the networks ${names.join(', ')}`)
   return names[0]

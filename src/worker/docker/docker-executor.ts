@@ -6,7 +6,7 @@ import { type HookPhase, replicaSteps, taskHookLabel } from '../../api/hooks/tas
 import type { NextImage, WantedImage } from '../../api/images/next-image.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
-import { pullPolicy } from '../../api/service-labels.ts'
+import { networkOwnerName, pullPolicy } from '../../api/service-labels.ts'
 import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -352,7 +352,7 @@ export class DockerExecutor implements Executor {
 
   async #networksOf(resolved: ResolvedTask): Promise<ContainerNetworks | undefined> {
     const { dataPlane } = this.#options
-    if (resolved.task.attachments.length === 0) return undefined
+    if (resolved.task.attachments.length === 0 || networkOwnerName(resolved.task.serviceLabels)) return undefined
     if (!dataPlane) throw taskFailed('this node has no data plane for the networks of the cluster')
     try {
       const ports = await numbered(hostPorts(resolved.task), resolved.task.serviceLabels)

@@ -6,6 +6,7 @@ import type { TaskStatus } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../../api/spec.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { Contact } from '../session/leader-contact.ts'
+import type { OwnerState } from './owner-state.ts'
 
 export interface TaskView {
   /** False if the managers do not list the task any more. The task is then stopped like any other, and its container is removed. */
@@ -32,6 +33,8 @@ export interface TaskView {
   readonly awaitsPorts?: boolean
   /** true if a failing health check only takes the task out of load balancing, instead of stopping it */
   readonly checksReadiness?: boolean
+  /** the state of the task whose network namespace this task has joined; undefined if it has its own */
+  readonly owner?: OwnerState | undefined
 }
 
 type StopReason = 'wanted' | 'unhealthy'
@@ -64,6 +67,7 @@ const REST: Step = { kind: 'rest' }
 const DRAINING = 'draining'
 export const UNHEALTHY = 'dockerexec: unhealthy container'
 export const ALONE = 'the node stopped the task, because it had no contact with the managers for too long'
+const OWNER_ENDED = 'stopped with the task whose network it shared'
 const DESTROYED = 'dockerexec: container destroyed'
 
 export function nextStep(view: TaskView): Step {
@@ -124,6 +128,7 @@ function containerStep(view: TaskView): Step {
     if (view.drain === 'none' || status.state !== 'running' || failsLiveness(view, container)) return stop(container)
     return status.message === DRAINING ? { kind: 'drain' } : report('running', DRAINING)
   }
+  if (endsWithOwner(view)) return running ? stop(container) : report('shutdown', OWNER_ENDED)
   switch (status.state) {
     case 'new':
     case 'pending':
@@ -151,6 +156,12 @@ function containerStep(view: TaskView): Step {
   }
 }
 
+/** A task that has not started waits until a stopping owner has ended, or the managers might bind its successor to the same owner. */
+function endsWithOwner({ owner, container }: TaskView): boolean {
+  if (container === 'unknown') return false
+  return owner === 'ended' || (owner === 'stopping' && container !== 'absent' && container.state !== 'created')
+}
+
 /**
  * The status of a task whose step has failed, if trying again would be useless. The state is REJECTED if the container was not being
  * started yet, otherwise FAILED. The message stays the same.
@@ -166,6 +177,7 @@ function whileStarting(view: TaskView): Step {
   if (container === 'absent') return failure(view.status, DESTROYED)
   switch (container.state) {
     case 'created':
+      if (view.owner !== undefined && view.owner !== 'ready' && !view.hasStep) return REST
       return isDue(view, 'pre_start') ? preStart(view, container) : start(view, container)
     case 'running':
       if (isUnhealthy(view, container)) return { kind: 'stop', container, why: 'unhealthy' }
@@ -213,8 +225,8 @@ function exitError(container: ObservedContainer, unhealthy: boolean): string {
   return `task: non-zero exit (${container.exitCode})${cause === '' ? '' : `: ${cause}`}`
 }
 
-function start({ contact = 'recent' }: TaskView, container: ObservedContainer): Step {
-  return contact === 'recent' ? { kind: 'start', container } : REST
+function start({ contact = 'recent', owner = 'ready' }: TaskView, container: ObservedContainer): Step {
+  return contact === 'recent' && owner === 'ready' ? { kind: 'start', container } : REST
 }
 
 function preStart({ contact = 'recent', hasStep }: TaskView, container: ObservedContainer): Step {

@@ -29,6 +29,7 @@ import type { Welcome } from '../session/session.ts'
 import { hasConflictingWriter, type RunningTask } from '../volumes/conflicting-writer.ts'
 import { type NodeVolumes, volumeGone } from '../volumes/node-volumes.ts'
 import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
+import { type OwnerState, ownerState } from './owner-state.ts'
 import { PortWatch } from './port-watch.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
 import type { LastKnown } from './without-engine.ts'
@@ -77,6 +78,8 @@ interface Entry {
   readonly endedHooks: Set<HookPhase>
   hasStep: boolean
   hasTriedStart: boolean
+  /** true while the container's stop waits for the tasks that have joined its network namespace */
+  awaitsJoiners: boolean
   container: TaskView['container']
   /** the container as the engine last reported it; used only while `container` is 'unknown' */
   lastSeen: ObservedContainer | undefined
@@ -118,8 +121,10 @@ export class TaskManager implements ContainerWatcher {
   readonly #entries = new Map<string, Entry>()
   readonly #scope = new Scope()
   readonly #waiting = new Map<string, Set<() => void>>()
-  /** tasks whose start waits until another container has stopped writing to their volumes */
+  /** tasks whose start waits until another container has stopped writing to their volumes, or whose stop waits for their joiners */
   readonly #heldBack = new Set<Entry>()
+  /** tasks that run in the network namespace of another task, and so depend on its changes */
+  readonly #joiners = new Set<Entry>()
   /** Whether the containers' states are known: true from the engine's list of containers until the engine stops answering. */
   #listed = false
   #confirmed = false
@@ -161,6 +166,7 @@ export class TaskManager implements ContainerWatcher {
     const returning = entry.task === undefined
     entry.task = task
     entry.assigned = true
+    if (task.joinedTaskId !== undefined) this.#joiners.add(entry)
     if (returning && known) {
       entry.status = known.status
       entry.unhealthy = known.unhealthy
@@ -345,6 +351,7 @@ export class TaskManager implements ContainerWatcher {
       endedHooks: new Set(),
       hasStep: false,
       hasTriedStart: false,
+      awaitsJoiners: false,
       container,
       lastSeen: undefined,
       performing: undefined,
@@ -408,10 +415,12 @@ export class TaskManager implements ContainerWatcher {
   #poke(entry: Entry): void {
     this.#step(entry)
     for (const other of [...this.#heldBack]) this.#step(other)
+    for (const other of [...this.#joiners]) this.#step(other)
   }
 
   #step(entry: Entry): void {
     this.#heldBack.delete(entry)
+    entry.awaitsJoiners = false
     this.#abortNeedlessHooks(entry)
     while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
       this.#watchPorts(entry)
@@ -419,6 +428,11 @@ export class TaskManager implements ContainerWatcher {
       const beginsWriting =
         step.kind === 'start' || (step.kind === 'hooks' && step.phase === 'pre_start' && !entry.hasStep)
       if (beginsWriting && entry.task && hasConflictingWriter(entry.task, () => this.#runningTasks())) {
+        this.#heldBack.add(entry)
+        return
+      }
+      if (this.#stopsJoinersFirst(entry, step)) {
+        entry.awaitsJoiners = true
         this.#heldBack.add(entry)
         return
       }
@@ -431,6 +445,7 @@ export class TaskManager implements ContainerWatcher {
           break
         case 'forget':
           this.#entries.delete(entry.taskId)
+          this.#joiners.delete(entry)
           this.#options.onEnded?.()
           this.#wake(entry.taskId)
           this.#wake(ANY)
@@ -446,6 +461,28 @@ export class TaskManager implements ContainerWatcher {
           return
       }
     }
+  }
+
+  /**
+   * Joiners need the network until their end, and must not run on while a VPN client takes its tunnel down. But a task that has failed, or
+   * that the managers may already have replaced, stops at once, together with its joiners.
+   */
+  #stopsJoinersFirst(entry: Entry, step: Step): boolean {
+    if (step.kind !== 'stop' || step.why !== 'wanted') return false
+    if (entry.status.error !== '' || isTerminal(entry.status.state) || this.#contact(entry)?.kind === 'lost')
+      return false
+    return [...this.#joiners].some(
+      ({ task, container }) =>
+        task?.joinedTaskId === entry.taskId && typeof container === 'object' && container.state === 'running',
+    )
+  }
+
+  #ownerState({ task }: Entry): OwnerState | undefined {
+    if (task?.joinedTaskId === undefined) return undefined
+    const owner = this.#entries.get(task.joinedTaskId)
+    if (!owner) return ownerState(task, undefined)
+    const { container, status, awaitsJoiners, performing } = owner
+    return ownerState(task, { container, status, isStopping: awaitsJoiners || performing?.kind === 'stop' })
   }
 
   #watchPorts(entry: Entry): void {
@@ -499,6 +536,7 @@ export class TaskManager implements ContainerWatcher {
       hasTriedStart: entry.hasTriedStart,
       awaitsPorts: entry.ports?.isWaiting === true,
       checksReadiness: checksReadiness(entry.task?.serviceLabels),
+      owner: this.#ownerState(entry),
     })
   }
 
@@ -608,7 +646,9 @@ export class TaskManager implements ContainerWatcher {
           if (absence) throw taskFailed(volumeGone(volume.name, absence).message)
         }
         const complete = entry.task && resolve(entry.task)
-        return complete ? executor.prepare(complete, signal) : 'absent'
+        const owner = this.#entries.get(entry.task?.joinedTaskId ?? '')
+        const joinedContainerId = owner && (lastSeen(owner)?.containerId ?? owner.status.container?.ContainerID)
+        return complete ? executor.prepare({ ...complete, joinedContainerId }, signal) : 'absent'
       }
       case 'start': {
         if (entry.task) await volumes?.beginWriting(entry.task)

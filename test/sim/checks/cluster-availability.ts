@@ -2,6 +2,7 @@
 // It counts what serves the client, whatever the managers believe: at each look, and whenever the managers tell a working task to stop.
 
 import type { Service, Task } from '../../../src/api/objects.ts'
+import { networkOwnerName } from '../../../src/api/service-labels.ts'
 import { compareTaskStates, type ServiceSpec } from '../../../src/api/spec.ts'
 import { moveOrder } from '../../../src/manager/rebalance/rebalance-rules.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
@@ -102,6 +103,8 @@ export class AvailabilityWatch {
     if (this.#cluster.registry.isDown) this.forget()
     for (const service of store.list('service')) {
       const name = service.spec.Name ?? ''
+      // A joiner also stops whenever its owner does.
+      if (networkOwnerName(service.spec.Labels)) continue
       const count = this.#client.servingCount(service.id)
       const floor = this.#floors.get(name)
       if (floor !== undefined && count < floor - movedAway(service))

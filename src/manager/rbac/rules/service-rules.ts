@@ -4,6 +4,7 @@
 import { dependenciesOf } from '../../../api/depends-on.ts'
 import { preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { builtPrefix, mayNameBuiltImage } from '../../../api/images/built-image.ts'
+import type { Service } from '../../../api/objects.ts'
 import type {
   ContainerSpec,
   Driver,
@@ -14,13 +15,14 @@ import type {
   UpdateConfig,
 } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { ownerOf } from '../../tasks/pods.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { mountViolations, volumeViolations } from './mount-rules.ts'
 import { ATTACHMENT, isNeighbour, portViolations, sharedNetworkViolations } from './network-rules.ts'
 import { routeViolations } from './route-rules.ts'
 import { nameViolations, ownsName, stackIn } from './stack-names.ts'
-import type { Scope, Violation } from './violation.ts'
+import { isLocking, type Scope, type Violation } from './violation.ts'
 
 /** Every container has these capabilities by default, so a deployer gains nothing by adding one after `cap_drop: ALL`. */
 const DEFAULT_CAPABILITY =
@@ -166,6 +168,26 @@ const SERVICE: Fields<ServiceSpec> = {
 
 /** @param spec as it would be stored, with the ids of its networks */
 export function serviceViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
+  return [...ownViolations(spec, scope), ...joinViolations(spec, scope)]
+}
+
+/** A joiner reaches all that the owner's network does, and what the owner serves on localhost. So it is confined only if the owner is. */
+function joinViolations({ Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
+  const seen = new Set<Service>()
+  for (
+    let owner = ownerOf(scope.view, Labels);
+    owner && !seen.has(owner);
+    owner = ownerOf(scope.view, owner.spec.Labels)
+  ) {
+    seen.add(owner)
+    const violation = ownViolations(owner.spec, scope).find(isLocking)
+    if (violation)
+      return [{ rule: 'network', does: `shares the network of ${owner.spec.Name}, which reaches beyond its stack` }]
+  }
+  return []
+}
+
+function ownViolations(spec: ServiceSpec, scope: Scope): readonly Violation[] {
   return [
     ...nameViolations(spec, scope),
     ...checkFields(SERVICE, spec, scope),

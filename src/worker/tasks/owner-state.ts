@@ -1,0 +1,37 @@
+// The state of the task whose network namespace another task has joined, as far as it decides the joiner's next step.
+
+import { dependenciesOf } from '../../api/depends-on.ts'
+import type { Task, TaskStatus } from '../../api/objects.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
+import { isTerminal } from '../../api/spec.ts'
+import type { ObservedContainer } from '../executor.ts'
+
+/** A joiner starts only while its owner is `ready`, stops when it is `stopping`, and never starts once it has `ended`. */
+export type OwnerState = 'not-ready' | 'ready' | 'stopping' | 'ended'
+
+export interface Owner {
+  readonly container: ObservedContainer | 'absent' | 'unknown'
+  readonly status: TaskStatus
+  /** true if the container has got its stop signal, or gets it as soon as its joiners have stopped */
+  readonly isStopping: boolean
+}
+
+/** @param owner undefined if the worker no longer knows that task */
+export function ownerState(joiner: Task, owner: Owner | undefined): OwnerState {
+  if (!owner) return 'ended'
+  const { container, status, isStopping } = owner
+  if (container === 'unknown') return 'not-ready'
+  if (container === 'absent' || container.state === 'exited') return 'ended'
+  if (container.state === 'created') return isTerminal(status.state) ? 'ended' : 'not-ready'
+  if (isStopping) return 'stopping'
+  return awaitsHealth(joiner) && !['none', 'healthy'].includes(container.health) ? 'not-ready' : 'ready'
+}
+
+/**
+ * Unlike other dependencies, that on the owner's health holds for every task: each new task of a VPN client must have set up its tunnel
+ * before a joiner sends anything.
+ */
+function awaitsHealth({ serviceLabels }: Task): boolean {
+  const owner = networkOwnerName(serviceLabels)
+  return dependenciesOf(serviceLabels).some(({ service, condition }) => service === owner && condition === 'healthy')
+}
