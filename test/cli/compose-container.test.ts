@@ -121,6 +121,22 @@ t.test('depends_on becomes a label with the names of the stack’s services', as
   )
 })
 
+t.test(
+  'a service whose completion another awaits is not restarted after success, unless the file says so',
+  async (t) => {
+    const waiter = (condition: string): string => `  app: {image: x, depends_on: {web: {condition: ${condition}}}}\n`
+    const policy = (keys: string, condition = 'service_completed_successfully') =>
+      spec(keys, waiter(condition)).TaskTemplate?.RestartPolicy
+    t.same(policy('restart: "no"'), { Condition: 'none' })
+    t.same(policy('init: true'), { Condition: 'on-failure' })
+    t.same(policy('deploy: {restart_policy: {max_attempts: 3}}'), { Condition: 'on-failure', MaxAttempts: 3 })
+    t.same(policy('restart: always'), { Condition: 'any' })
+    t.equal(policy('deploy: {mode: replicated-job}'), undefined)
+    t.equal(policy('restart: "no"', 'service_started'), undefined)
+    t.equal(policy('depends_on: [app]'), undefined, 'in a circle, nobody waits')
+  },
+)
+
 t.test('older keys and keys of the Compose Specification set the matching fields of the spec', async (t) => {
   const { TaskTemplate: task } = spec(
     'mem_limit: 64m\n    mem_reservation: 32m\n    cpus: 0.5\n    pids_limit: 10\n    group_add: [1000, wheel]\n    dns_opt: [ndots:1]\n    platform: linux/arm64/v8\n    tmpfs: ["/run", "/tmp:size=1m,mode=1770"]',

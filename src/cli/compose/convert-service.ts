@@ -24,7 +24,7 @@ import { extraLabels, tmpfsMounts } from './convert-container.ts'
 import { convertMount } from './convert-mount.ts'
 import { networksOf } from './convert-objects.ts'
 import { nonEmpty, platformConstraints, resources } from './convert-resources.ts'
-import { awaited } from './dependencies.ts'
+import { awaited, isAwaitedToComplete } from './dependencies.ts'
 import { compact } from './fields.ts'
 import type {
   ComposeModel,
@@ -112,7 +112,7 @@ function convert(stack: string, name: string, service: ServiceModel, compose: Co
     TaskTemplate: compact({
       ContainerSpec: container,
       Resources: resources(service),
-      RestartPolicy: restartPolicy(service),
+      RestartPolicy: isOneShot(name, service, compose) ? oneShotPolicy(service) : restartPolicy(service),
       Placement: compact({
         Constraints: nonEmpty([...(placement.constraints ?? []), ...platformConstraints(service)]),
         Preferences: nonEmpty(preferences),
@@ -219,6 +219,16 @@ function restartPolicy(service: ServiceModel): RestartPolicy | undefined {
   if (name === 'always' || name === 'unless-stopped') return { Condition: 'any' }
   if (name === 'on-failure') return { Condition: 'on-failure', MaxAttempts: Number(attempts) }
   throw new ValueError(`unknown restart policy: ${restart}`)
+}
+
+/** Whether others wait for the completion of a service that is no job. */
+function isOneShot(name: string, { deploy }: ServiceModel, { services }: ComposeModel): boolean {
+  return !deploy?.mode?.endsWith('-job') && isAwaitedToComplete(services, name)
+}
+
+/** The default condition `any` would run a one-shot service again and again, so it applies only if the file asks for it. */
+function oneShotPolicy(service: ServiceModel): RestartPolicy {
+  return { Condition: service.restart === 'no' ? 'none' : 'on-failure', ...restartPolicy(service) }
 }
 
 function updateConfig(source: UpdateModel): UpdateConfig {

@@ -50,6 +50,15 @@ export function awaited(services: Services, name: string): readonly (readonly [s
   )
 }
 
+/** Whether another service waits for the completion of `name`. */
+export function isAwaitedToComplete(services: Services, name: string): boolean {
+  return [...services].some(
+    ([other, { depends_on: needed }]) =>
+      needed?.get(name)?.condition === 'service_completed_successfully' &&
+      groupsOf(services).get(other) !== groupsOf(services).get(name),
+  )
+}
+
 const GROUPS = new WeakMap<Services, ReadonlyMap<string, readonly string[]>>()
 
 /** Maps each service to its dependency cycle, including itself. All services of a cycle share the same list. */

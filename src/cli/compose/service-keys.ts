@@ -375,7 +375,10 @@ export const serviceShape: MapShape = map(
     ),
     pull_refresh_after: ignored(text, 'a node looks for a newer image when a task starts there'),
     read_only: bool,
-    restart: applied(text, 'where deploy.restart_policy is not set; `no` leaves the cluster’s default, as Docker does'),
+    restart: applied(
+      text,
+      'where deploy.restart_policy is not set; `no` leaves the cluster’s default, as Docker does, unless another service waits for its completion',
+    ),
     runtime: applied(text, LABEL),
     scale: applied(integer, 'the same as deploy.replicas'),
     secrets: fileReference,
