@@ -78,6 +78,7 @@ const OF_STACKS: Cases = {
     order: 'start-first',
   },
   'a job that completes while its engine is away runs once': { name: 'stopped engine during a migration' },
+  'volumes that a service joins come together, and stay so in a drain': { name: 'joined volumes' },
   'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },
 }
 

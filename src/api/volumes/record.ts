@@ -95,8 +95,11 @@ export interface VolumeMove {
   /** the id of the move, which is the same in all volumes that move together */
   readonly id: string
   readonly toNodeId: string
-  /** With `failover` (automatic) and `recovery` (by hand), the data comes from a copy and not from the volume. */
-  readonly cause: 'user' | 'drain' | 'rebalance' | 'failover' | 'recovery'
+  /**
+   * `gathering`: a task needs the volume together with one of the target node. With `failover` (automatic) and `recovery` (by hand), the
+   * data comes from a copy and not from the volume.
+   */
+  readonly cause: 'user' | 'drain' | 'rebalance' | 'gathering' | 'failover' | 'recovery'
   /** `copying`: the tasks still run. `stopping`: they stop, then the rest is copied. `installing`: the copy becomes the volume. */
   readonly phase: 'copying' | 'stopping' | 'installing'
   /** in the phase `installing`: the complete copy on the target node */

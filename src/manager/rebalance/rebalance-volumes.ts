@@ -2,6 +2,7 @@
 
 import type { Rebalance, Service, Task, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { movingGroup } from '../volumes/moving-group.ts'
 import { slotsWithData } from '../volumes/seniority.ts'
 import { slotData } from '../volumes/slot-data.ts'
 import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
@@ -28,7 +29,7 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
  * Whether the task must stay on its node because of its data. That is so in three cases:
  * - It reads a volume that another service writes, so it stays with that writer.
  * - It is the replica with the oldest data. A scale-down keeps this replica, so it must stay with that data.
- * - Moving its volumes would take other tasks along, which would not balance the nodes.
+ * - Moving its volumes would take other tasks or their volumes along, which would not balance the nodes.
  */
 export function isHeldByData(view: StoreView, task: Task): boolean {
   const mounts = trackedMounts(view, task)
@@ -38,7 +39,9 @@ export function isHeldByData(view: StoreView, task: Task): boolean {
   const [senior, ...juniors] = slotsWithData(view, service).filter((slot) => isFilled(view, service.id, slot))
   if (senior === task.slot && juniors.length > 0 && mounts.some(({ writes, isPerSlot }) => writes && !isPerSlot))
     return true
-  const users = (carriedVolumes(view, task, '') ?? []).flatMap((volume) => usersOf(view, volume))
+  const carried = carriedVolumes(view, task, '')
+  if (carried && movingGroup(view, carried).volumes.length > carried.length) return true
+  const users = (carried ?? []).flatMap((volume) => usersOf(view, volume))
   return users.some(
     ({ service, slot }) => (service.id !== task.serviceId || slot !== task.slot) && isFilled(view, service.id, slot),
   )

@@ -40,7 +40,7 @@ import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { hasEnded } from '../tasks/slots.ts'
-import type { VolumePlacement } from './volume-placement.ts'
+import type { NodeTest, VolumePlacement } from './volume-placement.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
 const MAX_TASKS_PER_PASS = 200
@@ -247,8 +247,10 @@ class Pass {
     const unstored = group.filter(({ id }) => !this.#view.get('task', id))
     this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
     if (this.#volumes.trackedMounts(this.#view, first).length > 0) {
+      // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
       for (const task of group)
-        if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
+        if ((this.againAtMs ?? Infinity) > this.#nowMs + SHARED_NAME_MS)
+          this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
       return
     }
     const shared = filtersFor(first, this.#isEncrypted)
@@ -323,14 +325,24 @@ class Pass {
       this.#leave(task, filter.waitText, true, { For: 'volume' })
       return
     }
+    // A task that a node has rejected must get to try the others.
+    const isFree = !filter?.needed.length && rejectionsOf(this.#view, task).nodeIds.size === 0
+    const companions = isFree ? this.#volumes.companionNodes(this.#view, task) : undefined
+    if (companions?.names.some(this.#isProposed)) {
+      this.#requeueIn(SHARED_NAME_MS)
+      return
+    }
     const filters = filter ? [...others, filter] : others
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
-    const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#map.nodes()
+    const nodes =
+      preferred && passes(filters, preferred)
+        ? [preferred]
+        : this.#preferredNodes(companions?.preferences ?? [], filters)
     if (this.#spread([task], filters, nodes).length === 0) {
       if (this.proposed.has(task.id)) for (const name of names) this.names.add(name)
       return
     }
-    const [volume] = filter?.needed ?? []
+    const volume = filter?.needed.find(({ move }) => move) ?? filter?.needed[0]
     if (!volume) {
       this.#leaveAll([task], explain(filters, this.#map.nodes()))
       return
@@ -340,10 +352,19 @@ class Pass {
     const home = this.#map.get(volume.nodeId)
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
-    this.#leave(task, this.#volumes.waitText(this.#view, volume, obstacle, this.#nowMs), true, {
-      For: volume.move ? 'volume-move' : 'volume',
-    })
+    const text =
+      this.#volumes.apartText(this.#view, task) ?? this.#volumes.waitText(this.#view, volume, obstacle, this.#nowMs)
+    this.#leave(task, text, true, { For: volume.move ? 'volume-move' : 'volume' })
     this.#requeueIn(WAIT_TEXT_MS)
+  }
+
+  /** The nodes that pass the earliest test which some fitting node passes; all nodes if there is no such test. */
+  #preferredNodes(tests: readonly NodeTest[], filters: readonly Filter[]): Iterable<NodeInfo> {
+    for (const test of tests) {
+      const nodes = [...this.#map.nodes()].filter((info) => test(info) && passes(filters, info))
+      if (nodes.length > 0) return nodes
+    }
+    return this.#map.nodes()
   }
 
   #requeueIn(delayMs: number): void {

@@ -4,6 +4,7 @@ import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Filter } from '../placement/filters.ts'
+import type { NodeInfo } from '../placement/node-info.ts'
 import type { Change, StoreView } from '../store/types.ts'
 
 export interface VolumePlacement {
@@ -12,12 +13,25 @@ export interface VolumePlacement {
   /** The filter that keeps the task on nodes that have its data; undefined if the task has no local data. */
   readonly volumeFilter: (view: StoreView, task: Task, others: readonly Filter[]) => VolumeFilter | undefined
   readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
+  /** Where a task without data should go, so that the services with which it shares volumes can run there too. */
+  readonly companionNodes: (view: StoreView, task: Task) => CompanionNodes
   /** What has to be stored together with the task's assignment to the node. */
   readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding
   /** The changes that give a waiting task's slot a claim on the existing data that it waits for. */
   readonly claimFoundData: (view: StoreView, task: Task) => Pick<Binding, 'changes' | 'places'>
   /** Tells the user why a task waits for the volume. */
   readonly waitText: (view: StoreView, volume: Volume, obstacle: string, nowMs: number) => string
+  /** Tells the user why the task's volumes, which are on different nodes, cannot come together; undefined if that is not so. */
+  readonly apartText: (view: StoreView, task: Task) => string | undefined
+}
+
+export type NodeTest = (info: NodeInfo) => boolean
+
+export interface CompanionNodes {
+  /** the names of the volumes of those services */
+  readonly names: readonly string[]
+  /** The task goes to a node that passes the earliest of these tests, or else to any node. */
+  readonly preferences: readonly NodeTest[]
 }
 
 export interface VolumeFilter extends Filter {

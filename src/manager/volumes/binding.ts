@@ -17,6 +17,7 @@ import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { mayRun } from '../tasks/slots.ts'
 import { stopAloneAfterMs } from './fence.ts'
 import { unheardNodes } from './history.ts'
+import { volumesOfOthers } from './needed-volumes.ts'
 import { bySeniority, seniorityOfNew } from './seniority.ts'
 import { hasWriter, type SlotData, slotData } from './slot-data.ts'
 import { nodeName, recoveryText, volumeReference } from './volume-texts.ts'
@@ -211,10 +212,11 @@ function requirement(volume: Volume): RequiredVolume | undefined {
 function startNotice(
   view: StoreView,
   task: Task,
-  { name, writes }: DataMount,
+  mount: DataMount,
   data: SlotData,
   nodeId: string,
 ): string | undefined {
+  const { name, writes } = mount
   const here = view.volumeAt(nodeId, name)
   if (data.kind === 'own' && data.volume !== here)
     return `runs without its own data: that stays in ${volumeReference(view, data.volume)}${here?.slots.length ? `, and it writes to the volume of replica ${here.slots[0]!.slot}` : ''}`
@@ -223,8 +225,11 @@ function startNotice(
   const former =
     isOfGlobalService(view, task) && view.volumesOfService(task.serviceName).find((one) => one.spec.Name === name)
   if (former && former !== here) return `runs without its earlier data: that stays in ${volumeReference(view, former)}`
-  if ('passedOver' in data && data.passedOver && data.passedOver !== here)
-    return `runs without the data of ${volumeReference(view, data.passedOver)}, on a volume of its own node`
+  const ofOthers = volumesOfOthers(view, task, mount)
+  const passedOver =
+    ('passedOver' in data && data.passedOver) || (here && ofOthers.includes(here) ? undefined : ofOthers[0])
+  if (passedOver && passedOver !== here)
+    return `runs without the data of ${volumeReference(view, passedOver)}, on a volume of its own node`
   if (data.kind !== 'none') return undefined
   const kept = view.volumesKeptFrom(name).findLast((volume) => writes && hasWriter(view, volume, task))
   if (kept) return `runs without its earlier data: that is kept as ${volumeReference(view, kept)}`

@@ -12,13 +12,23 @@ import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { removed, updated } from './binding.ts'
 import { uncovered } from './found-data.ts'
+import { type Gathering, nextGathering } from './gathering.ts'
 import { isSilent, unheardNodes } from './history.ts'
 import { lineStep } from './line-step.ts'
 import { isContested } from './lines.ts'
 import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
 import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
+import { movingGroup, suitsAll } from './moving-group.ts'
 import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
-import { moveObstacle, nodeObstacle, receiverObstacle, sourceObstacle, targetObstacle, targetsOf } from './targets.ts'
+import {
+  moveObstacle,
+  nodeObstacle,
+  receiverObstacle,
+  sourceObstacle,
+  targetObstacle,
+  targetsOf,
+  unpinnedWriterObstacle,
+} from './targets.ts'
 import { nodeName } from './volume-texts.ts'
 import {
   isImported,
@@ -66,8 +76,21 @@ export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: Kee
   const isDrained =
     node?.spec.Availability === 'drain' && (usersOf(view, group[0]).length > 0 || hasReaders(view, group[0]))
   const decide = isDown(node) ? whileLost : isDrained ? whileDrained : whileAtHome
+  const gathering = gather(view, group, context)
+  if (gathering.kind !== 'rest') return gathering
   const step = decide(view, group, context)
-  return step.kind === 'rest' && (renaming.untilMs ?? Infinity) < (step.untilMs ?? Infinity) ? renaming : step
+  if (step.kind !== 'rest') return step
+  return [renaming, gathering].reduce((a, b) => ((b.untilMs ?? Infinity) < (a.untilMs ?? Infinity) ? b : a), step)
+}
+
+/** Moves volumes to the node of others, for a task that needs them all. */
+function gather(view: StoreView, group: VolumeGroup, { nowMs, random }: ReconcileContext): VolumeStep {
+  const next = nextGathering(view, group)
+  if (!next) return REST
+  const { volumes, toNodeId } = next
+  const untilMs = retryAtMs(volumes[0], 'move', RETRY_MS, nowMs)
+  if (untilMs > nowMs) return { kind: 'rest', untilMs }
+  return write(withMove(volumes, { id: random.id(), toNodeId, cause: 'gathering', phase: 'copying' }))
 }
 
 function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, context: ReconcileContext): VolumeStep {
@@ -132,14 +155,32 @@ function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileCon
   const { nowMs, random } = context
   if (group[0].copyRequests.length > 0) return whileAtHome(view, group, context)
   const obstacle = sourceObstacle(view, group)
-  const toNodeId = obstacle ? undefined : targetsOf(view, group).next().value
-  if (toNodeId === undefined) {
+  const next = obstacle ? undefined : drainMove(view, group)
+  if (!next) {
     const message = `it stays on its drained node: ${obstacle || 'no other node can take it with its tasks'}`
     return showing(group, 'move', message, nowMs) ?? { kind: 'rest', untilMs: nowMs + RETRY_MS }
   }
   const untilMs = retryAtMs(group[0], 'move', RETRY_MS, nowMs)
   if (untilMs > nowMs) return { kind: 'rest', untilMs }
-  return write(withMove(group, { id: random.id(), toNodeId, cause: 'drain', phase: 'copying' }))
+  return write(withMove(next.volumes, { id: random.id(), toNodeId: next.toNodeId, cause: 'drain', phase: 'copying' }))
+}
+
+/**
+ * Takes along what readers and jobs need with the group, to a node on which they can run. If that is impossible, the group leaves without
+ * them, because they must not keep its writers from running.
+ */
+function drainMove(view: StoreView, group: VolumeGroup): Gathering | undefined {
+  const { volumes: all, tasks } = movingGroup(view, group)
+  const isFree = all.length > group.length && !sourceObstacle(view, all) && !unpinnedWriterObstacle(view, all)
+  for (const volumes of isFree ? [all, group] : [group]) {
+    let first: string | undefined
+    for (const toNodeId of targetsOf(view, volumes)) {
+      if (suitsAll(view, tasks, toNodeId)) return { volumes, toNodeId }
+      first ??= toNodeId
+    }
+    if (first) return { volumes, toNodeId: first }
+  }
+  return undefined
 }
 
 function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileContext): VolumeStep {

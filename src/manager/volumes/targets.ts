@@ -1,7 +1,9 @@
 // Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
 
+import { dataMounts } from '../../api/data-mounts.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
+import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type NewTask, newTask } from '../orchestrator/new-task.ts'
@@ -19,6 +21,7 @@ import {
   groupOfTask,
   isInService,
   namesOf,
+  stays,
   tasksMounting,
   usersOf,
   type VolumeGroup,
@@ -173,6 +176,18 @@ export function moveObstacle(view: StoreView, group: VolumeGroup, toNodeId: stri
     return `the global service ${global.serviceName} writes to it`
   const obstacle = targetObstacle(view, group, toNodeId)
   return sourceObstacle(view, group) || (obstacle && `node ${nodeName(view, toNodeId)} cannot take it: ${obstacle}`)
+}
+
+/** Why the volumes must not move although they could: a service that writes to them is not tied to them. Empty if there is none. */
+export function unpinnedWriterObstacle(view: StoreView, group: VolumeGroup): string {
+  const loose = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing').find((task) =>
+    dataMounts(task).some((mount) =>
+      group.some((volume) => volume.spec.Name === mount.name && !stays(view, task.serviceId, mount, volume)),
+    ),
+  )
+  return loose
+    ? `the service ${loose.serviceName} would not follow it: give the service the label ${VOLUMES_LABEL}=stay`
+    : ''
 }
 
 /** Whether a task on a drained node keeps running, because its volumes are copied first. The move then replaces the task. */

@@ -13,7 +13,8 @@ import { mountSettings } from '../tasks/mount-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
 import { nodesInDoubt, unheardNodes } from './history.ts'
 import { contestedVolumes, isContested } from './lines.ts'
-import { lendersTo, type SlotData, slotData } from './slot-data.ts'
+import { neededData } from './needed-volumes.ts'
+import { lendersTo, type SlotData } from './slot-data.ts'
 import { nodeName } from './volume-texts.ts'
 import { closedNodes, hasLastingSlot, isInTransit, isLost, stays, trackedMounts, volumeOfSlot } from './volume-users.ts'
 import { ambiguityText, unheardText } from './wait-texts.ts'
@@ -36,7 +37,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   let [preferredNodeId, waitText]: (string | undefined)[] = []
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
-    const data = slotData(view, task, mount)
+    const data = neededData(view, task, mount)
     waitText ??= reasonToWait(view, task, mount, data)
     if (data.kind === 'none') {
       preferredNodeId ??= data.preferredNodeId

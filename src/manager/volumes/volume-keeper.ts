@@ -11,6 +11,7 @@ import { sleep } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEnded, isDown } from '../tasks/slots.ts'
+import { waitsForVolume } from './gathering.ts'
 import { type JobContext, runJob, storeFailure } from './jobs.ts'
 import { relativesOf } from './lines.ts'
 import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
@@ -119,6 +120,8 @@ export class VolumeKeeper implements Controller {
         if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))
         // A writer was scaled away or a reader has started, so another task may now have to move to its data (misplaced-tasks.ts).
         if (writes ? isScaledAway : hasSettled) yield* idsOf(namesakes)
+        // The task may wait for volumes that are on different nodes (gathering.ts).
+        else if (next && waitsForVolume(object)) yield* idsOf(namesakes)
       }
     }
   }

@@ -2,6 +2,8 @@
 
 import type { VolumeTies } from '../orchestrator/service-ties.ts'
 import { bindVolumes, claimFoundData } from './binding.ts'
+import { companionNodes } from './companion-nodes.ts'
+import { apartText } from './gathering.ts'
 import { slotsWithData } from './seniority.ts'
 import { leavesWithVolumes } from './targets.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
@@ -13,9 +15,11 @@ export const VOLUME_TIES: VolumeTies = {
   trackedMounts,
   volumeFilter,
   filtersWithVolumes,
+  companionNodes,
   bindVolumes,
   claimFoundData,
   waitText,
+  apartText,
   slotsWithData,
   leavesWithVolumes,
   volumeReference,

@@ -61,7 +61,10 @@ export function drawStack(name: string, random: SeededRandom, hasNewLabels: bool
   const waitSeconds = isFenced ? 20 + random.below(10) : random.below(20)
   const writer = service(Mounts, chance(0.4) && 'node.role==worker')
   const readOnly = Mounts.slice(0, 1).map((mount) => ({ ...mount, ReadOnly: true }))
-  const reader = { ...service(readOnly, chance(0.15) && 'node.role==manager'), Name: `${name}_reader` }
+  // A reader with a volume of its own ties that volume to the writer's, without a claim on the latter.
+  const notes: readonly MountSpec[] =
+    everySeconds % 2 === 0 ? [{ Type: 'volume', Source: `${name}-notes`, Target: '/notes' }] : []
+  const reader = { ...service([...readOnly, ...notes], chance(0.15) && 'node.role==manager'), Name: `${name}_reader` }
   return { name, writer, reader: chance(0.4) ? reader : undefined }
 }
 

@@ -2,8 +2,10 @@
 
 import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
+import type { Node } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { VOLUMES_LABEL } from '../../../src/api/volumes/labels.ts'
 import type { Run } from '../checks/cluster-client.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'
 import { completes, type Program } from '../cluster/cluster-programs.ts'
@@ -56,6 +58,39 @@ export const RELEASE_SCENARIOS = {
     }
     await stage.ask(stage.pipelines.rollback())
     await expectLive(stage)
+  },
+
+  /** `early` has its volume before the others are planned, so only a move can bring it to them. */
+  async 'joined volumes'(stage: Stage): Promise<void> {
+    const mounting = (name: string, sources: readonly string[], ReadOnly = false): ServiceSpec => {
+      const Mounts = sources.map((source) => ({ Source: `joined-${source}`, Target: `/${source}`, ReadOnly }))
+      const spec = stage.spec(`${STACK}_${name}`, 'good', 1, { ContainerSpec: { Mounts } })
+      return { ...spec, Labels: { [STACK_LABEL]: STACK, [VOLUMES_LABEL]: 'stay' } }
+    }
+    const first = [
+      mounting('early', ['a']),
+      mounting('left', ['b']),
+      mounting('right', ['c']),
+      mounting('both', ['b', 'c']),
+    ]
+    const all = [...first, mounting('reader', ['a', 'b'], true)]
+    const nodesOf = (specs: readonly ServiceSpec[]): readonly (string | undefined)[] =>
+      specs.map(({ Name = '' }) => stage.client.answering(Name)[0]?.task.nodeId)
+    const expectTogether = (specs: readonly ServiceSpec[], left = ''): Promise<void> =>
+      stage.expect('services that share volumes run together', 'all answer on one node', TIMEOUT_MS, () =>
+        nodesOf(specs).every((nodeId, _, [other]) => nodeId !== undefined && nodeId !== left && nodeId === other),
+      )
+    await deploy(stage, first)
+    await expectLive(stage)
+    await expectTogether(first.slice(1))
+    await deploy(stage, all)
+    await expectLive(stage)
+    await expectTogether(all)
+    const node = stage.view.get('node', nodesOf(all)[0]!)!
+    const isSpare = ({ id, status }: Node): boolean => id !== node.id && status.state === 'ready'
+    if (!stage.view.list('node').some(isSpare)) return
+    await stage.changeNodes([node], { Availability: 'drain' })
+    await expectTogether(all, node.id)
   },
 
   /** Another service is down, so the stack is in no good state when it gets its hotfix. */

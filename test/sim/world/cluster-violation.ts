@@ -32,6 +32,7 @@ export type ClusterProperty =
   | 'volumes'
   | 'a task starts on the newest data'
   | 'a slot keeps its claim'
+  | 'services that share volumes run together'
   | 'diverged data waits for a choice'
   | 'one writer at a time'
   | 'the last data is never deleted'

@@ -5,7 +5,6 @@ import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
-import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
@@ -15,6 +14,7 @@ import type { StoreView } from '../../store/types.ts'
 import { isDown, isStarting, mayRun } from '../../tasks/slots.ts'
 import { updated } from '../../volumes/binding.ts'
 import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves.ts'
+import { movingGroup } from '../../volumes/moving-group.ts'
 import {
   cutPeers,
   moveObstacle,
@@ -22,6 +22,7 @@ import {
   sourceObstacle,
   targetObstacle,
   targetsOf,
+  unpinnedWriterObstacle,
 } from '../../volumes/targets.ts'
 import { lastUsedAt, nodeName, volumeReference } from '../../volumes/volume-texts.ts'
 import {
@@ -32,8 +33,6 @@ import {
   namesOf,
   recoveryGroup,
   settingsOf,
-  stays,
-  tasksMounting,
   usersOf,
   type VolumeGroup,
   wholeCopies,
@@ -89,21 +88,11 @@ export async function moveVolume(context: ControlContext, id: string, node: stri
     const { nodeId, move } = findVolume(view, id)
     if ((move?.toNodeId ?? nodeId) === toNodeId) return undefined
     const group = idleGroup(view, id, 'move')
-    const obstacle = moveObstacle(view, group, toNodeId) || unpinnedWriterObstacle(view, group)
+    const { volumes } = movingGroup(view, group)
+    const obstacle = moveObstacle(view, volumes, toNodeId) || unpinnedWriterObstacle(view, volumes)
     if (obstacle) throw refused('move', group, obstacle)
-    return withMove(group, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
+    return withMove(volumes, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
   })
-}
-
-function unpinnedWriterObstacle(view: StoreView, group: VolumeGroup): string {
-  const loose = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing').find((task) =>
-    dataMounts(task).some((mount) =>
-      group.some((volume) => volume.spec.Name === mount.name && !stays(view, task.serviceId, mount, volume)),
-    ),
-  )
-  return loose
-    ? `the service ${loose.serviceName} would not follow it: give the service the label ${VOLUMES_LABEL}=stay`
-    : ''
 }
 
 /** Replaces the volume by its copy on the node. The volume's own data is kept under another name. */
