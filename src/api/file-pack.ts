@@ -3,7 +3,7 @@
 
 import { tryJson } from '../lib/encoding/try-json.ts'
 import { CodedError } from '../lib/errors.ts'
-import { PROJECT_LIMITS } from './project-limits.ts'
+import { LIMITS } from './limits.ts'
 
 const FORMAT = 1
 const LARGEST_ID = 2 ** 32 - 2
@@ -66,8 +66,8 @@ function rowsOf(line: Buffer): readonly unknown[] {
   const index = tryJson(line.toString()) as { readonly format?: unknown; readonly entries?: unknown } | undefined
   if (index?.format !== FORMAT) throw damaged(`it does not have the format ${FORMAT}`)
   const { entries } = index
-  if (Array.isArray(entries) && entries.length > 0 && entries.length <= PROJECT_LIMITS.mountFiles) return entries
-  throw damaged(`it does not list 1 to ${PROJECT_LIMITS.mountFiles} entries`)
+  if (Array.isArray(entries) && entries.length > 0 && entries.length <= LIMITS.projectMountFiles) return entries
+  throw damaged(`it does not list 1 to ${LIMITS.projectMountFiles} entries`)
 }
 
 function folderOf(path: string): string {

@@ -82,6 +82,15 @@ export const LIMITS = {
   stackTextBytes: 16 * MIB,
   /** The total contents of a stack's secrets; the same limit applies to its configs. */
   stackPayloadBytes: 128 * MIB,
+  /** One mounted file or folder of a project, with the names of its files. Each task has a copy in its node's memory. */
+  projectMountBytes: 16 * MIB,
+  projectMountFiles: 10_000,
+  /** All mounted files of one project. The store also holds those of the kept releases. */
+  projectFileBytes: 32 * MIB,
+  /** The room that a task has, at least, for its own writes to project files. */
+  projectWriteBytes: 64 * MIB,
+  /** Volumes that one deployment fills from data folders. */
+  filledVolumes: 200,
   /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */
   expandedPorts: 50_000,
   /** Files and folders of one `stack watch`. */

@@ -2,7 +2,7 @@
 // service refers to them with targets such as `files:2/3:ro:/etc/nginx`: part 2 of 3, mounted read-only at /etc/nginx. So versions,
 // rollbacks, encryption and clean-up are those of secrets.
 
-import { PROJECT_LIMITS } from './project-limits.ts'
+import { LIMITS } from './limits.ts'
 import { MAX_SECRET_BYTES } from './object-checks.ts'
 import type { ContainerSpec, SecretReference } from './spec.ts'
 
@@ -10,7 +10,7 @@ import type { ContainerSpec, SecretReference } from './spec.ts'
 export const PROJECT_PATH_LABEL = 'io.swarmctl.project-path'
 export const PART_BYTES = MAX_SECRET_BYTES - 1
 
-const MOST_PARTS = Math.ceil(PROJECT_LIMITS.mountBytes / PART_BYTES)
+const MOST_PARTS = Math.ceil(LIMITS.projectMountBytes / PART_BYTES)
 const TARGET = /^files:([1-9]\d{0,2})\/([1-9]\d{0,2}):(ro|rw):(\/.*)$/s
 
 export interface PackedTarget {

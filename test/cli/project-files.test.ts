@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { decodePack } from '../../src/api/file-pack.ts'
-import { PROJECT_LIMITS } from '../../src/api/project-limits.ts'
+import { LIMITS } from '../../src/api/limits.ts'
 import { validateSecretSpec } from '../../src/api/object-checks.ts'
 import { packedMountsProblem } from '../../src/api/project-files.ts'
 import { requireReadable, writeDataArchive } from '../../src/cli/commands/stack/data-archive.ts'
@@ -57,7 +57,7 @@ t.test('contents and modes decide the secrets; times and the place of the projec
 
 t.test('the largest file fits into valid secrets, which its mounts share', async (t) => {
   const [root, name] = [t.testdir(), `.ü ${'x'.repeat(100)}`]
-  sized(root, name, PROJECT_LIMITS.mountBytes - 100)
+  sized(root, name, LIMITS.projectMountBytes - 100)
   const { secrets, services } = packed(root, name, name)
   for (const secret of secrets) validateSecretSpec({ ...secret, Name: `${secret.Name}.9999` })
   t.same([secrets.length, services[0]?.Secrets.length], [33, 66])
@@ -66,8 +66,8 @@ t.test('the largest file fits into valid secrets, which its mounts share', async
 
 t.test('what cannot travel is refused with its name', async (t) => {
   const root = join(t.testdir({ outside: '', project: { pipes: {}, links: {} } }), 'project')
-  sized(root, 'large', PROJECT_LIMITS.mountBytes + 1)
-  for (const name of ['a', 'b', 'c']) sized(root, name, PROJECT_LIMITS.fileBytes * 0.375)
+  sized(root, 'large', LIMITS.projectMountBytes + 1)
+  for (const name of ['a', 'b', 'c']) sized(root, name, LIMITS.projectFileBytes * 0.375)
   symlinkSync('../outside', join(root, 'link'))
   symlinkSync('../../outside', join(root, 'links/l'))
   execFileSync('mkfifo', [join(root, 'pipes/p')])

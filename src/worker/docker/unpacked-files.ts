@@ -6,7 +6,7 @@ import { chmod, lchown, mkdir, stat, symlink, writeFile } from 'node:fs/promises
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { PackEntry } from '../../api/file-pack.ts'
-import { PROJECT_LIMITS } from '../../api/project-limits.ts'
+import { LIMITS } from '../../api/limits.ts'
 import { unlessMissing } from '../../lib/errors.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 
@@ -29,7 +29,7 @@ export async function unpackFiles(
 ): Promise<readonly string[]> {
   const all = packs.flat()
   const contentBytes = all.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.content.length : 0), 0)
-  const options = `mode=0700,nosuid,nodev,size=${contentBytes + all.length * PAGE_BYTES + PROJECT_LIMITS.writeBytes}`
+  const options = `mode=0700,nosuid,nodev,size=${contentBytes + all.length * PAGE_BYTES + LIMITS.projectWriteBytes}`
   await mkdir(folder, { mode: 0o700 })
   await run('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', folder])
   const paths = packs.map((_, at) => join(folder, String(at)))

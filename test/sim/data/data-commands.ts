@@ -15,6 +15,8 @@ import { planVolumeFills } from '../../../src/manager/control/volumes/volume-fil
 import { pruneVolumes, removeVolume, surveyAll } from '../../../src/manager/control/volumes/volume-maintenance.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../../src/manager/control/volumes/volumes.ts'
 import { find } from '../../../src/manager/store/lookup.ts'
+import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
+import { updateTo } from '../../../src/manager/store/types.ts'
 import { replicas } from '../../../src/manager/tasks/service-settings.ts'
 import { volumeHolds } from '../../../src/manager/volumes/retirement.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
@@ -66,6 +68,8 @@ export class DataCommands {
   up(spec: ServiceSpec, subject: string): Operation {
     const mounts = writtenMounts(spec)
     return this.command('up', subject, async (context) => {
+      // A simulated cluster begins like an upgraded one, which refuses claims.
+      await proposeCurrent(context, (view) => [updateTo({ ...view.cluster()!, volumesStay: true })])
       const fills = await planVolumeFills(context, { Names: mounts.map(({ name }) => name), Services: [spec] })
       for (const { Name, NodeID, Slots } of fills) {
         const machine = this.#cluster.machineOf(NodeID)

@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { encodePack, MODE_BITS, type PackEntry } from '../../../api/file-pack.ts'
-import { PROJECT_LIMITS } from '../../../api/project-limits.ts'
+import { LIMITS } from '../../../api/limits.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -33,7 +33,7 @@ export function packFiles(root: string, source: string): Buffer {
   }
 
   function add(top: string, path: string): void {
-    if (entries.length === PROJECT_LIMITS.mountFiles) throw tooLarge(`${PROJECT_LIMITS.mountFiles} files and folders`)
+    if (entries.length === LIMITS.projectMountFiles) throw tooLarge(`${LIMITS.projectMountFiles} files and folders`)
     const file = join(top, path)
     const stats = lstatSync(file)
     const place = { path, mode: stats.mode & MODE_BITS, uid: stats.uid, gid: stats.gid }
@@ -44,7 +44,7 @@ export function packFiles(root: string, source: string): Buffer {
       entries.push({ kind: 'link', ...place, mode: 0o777, target })
     } else if (stats.isFile()) {
       contentBytes += stats.size
-      if (contentBytes > PROJECT_LIMITS.mountBytes) throw tooLarge(bytesSize(PROJECT_LIMITS.mountBytes))
+      if (contentBytes > LIMITS.projectMountBytes) throw tooLarge(bytesSize(LIMITS.projectMountBytes))
       entries.push({ kind: 'file', ...place, content: readFileSync(file) })
     } else if (stats.isDirectory()) {
       entries.push({ kind: 'folder', ...place })
@@ -64,7 +64,7 @@ export function packFiles(root: string, source: string): Buffer {
     throw refusal('', `${printable(errorMessage(error))}; make it readable for your user`)
   }
   const pack = encodePack(entries)
-  if (pack.length > PROJECT_LIMITS.mountBytes) throw tooLarge(bytesSize(PROJECT_LIMITS.mountBytes))
+  if (pack.length > LIMITS.projectMountBytes) throw tooLarge(bytesSize(LIMITS.projectMountBytes))
   return pack
 }
 

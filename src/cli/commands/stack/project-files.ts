@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { basename, relative } from 'node:path'
-import { PROJECT_LIMITS } from '../../../api/project-limits.ts'
+import { LIMITS } from '../../../api/limits.ts'
 import { PART_BYTES, PROJECT_PATH_LABEL, packedTargetText } from '../../../api/project-files.ts'
 import type { SecretReference, SecretSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -40,9 +40,9 @@ export function withProjectFiles(
     if (known) return known
     const pack = packFiles(root, source)
     totalBytes += pack.length
-    if (totalBytes > PROJECT_LIMITS.fileBytes)
+    if (totalBytes > LIMITS.projectFileBytes)
       throw new CliError(
-        `the mounted files of the project have more than ${bytesSize(PROJECT_LIMITS.fileBytes)} together: ${SMALLER_MOUNTS}`,
+        `the mounted files of the project have more than ${bytesSize(LIMITS.projectFileBytes)} together: ${SMALLER_MOUNTS}`,
       )
     const secrets = split(stack, relative(root, source) || '.', pack)
     bySource.set(source, secrets)

@@ -2,7 +2,6 @@
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import { PROJECT_LIMITS } from '../../../api/project-limits.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeFillJson, VolumeFillsRequest } from '../../../api/volumes/json.ts'
@@ -23,9 +22,9 @@ export async function planVolumeFills(
 ): Promise<readonly VolumeFillJson[]> {
   const { view, clock, rights = ADMIN } = context
   requireLevel(view.cluster(), LEVELS.releaseObjects, 'filling a volume')
-  if (Names.length > PROJECT_LIMITS.filledVolumes || Services.length > LIMITS.releaseServices)
+  if (Names.length > LIMITS.filledVolumes || Services.length > LIMITS.releaseServices)
     throw invalidArgument(
-      `a deployment fills ${PROJECT_LIMITS.filledVolumes} volumes of ${LIMITS.releaseServices} services at most`,
+      `a deployment fills ${LIMITS.filledVolumes} volumes of ${LIMITS.releaseServices} services at most`,
     )
   // A node may have a volume that has no record yet. A fill on another node would then make two of one name.
   for (const [nodeId, answer] of await surveyAll(context, SIZE_AGE_MS)) {
