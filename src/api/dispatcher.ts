@@ -312,6 +312,8 @@ export type ManagerMessage =
        * listed. Older managers omit this field.
        */
       readonly keptImages?: readonly string[]
+      /** the paths on which the worker reports in `NodeDescription.BindSources`; undefined if there are none, and from older managers */
+      readonly bindSources?: readonly string[]
       /** limits for the logs of ended tasks; older managers omit this, and the worker then uses the defaults */
       readonly keptLogs?: KeptLogSettings
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */

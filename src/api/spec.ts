@@ -330,7 +330,16 @@ export interface NodeDescription {
   readonly Proxy?: ProxyReport
   /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no commands about volumes. */
   readonly VolumeProblem?: string
+  /** what the node has at the paths that services bind; undefined from older workers */
+  readonly BindSources?: BindSourceStates
 }
+
+/**
+ * `local`: a file or directory on the node's own disk. `network`: one on a network file system. `special`: a socket, pipe or device.
+ * `unknown`: the file system does not answer, or only the engine sees the path.
+ */
+export type BindSourceState = 'missing' | 'local' | 'network' | 'special' | 'unknown'
+export type BindSourceStates = Readonly<Record<string, BindSourceState>>
 
 export interface TlsInfo {
   readonly TrustRoot?: string

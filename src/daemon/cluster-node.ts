@@ -26,6 +26,7 @@ import { OWN_FEATURE_LEVEL } from '../manager/store/own-level.ts'
 import { rootDigest } from '../manager/trust/join-token.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
+import { BindProbe } from '../worker/docker/bind-probe.ts'
 import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
@@ -182,6 +183,8 @@ export class ClusterNode {
       clock,
       log,
     })
+    const sourceClient = new EngineClient(engine)
+    const sources = new BindProbe(() => sourceClient.docker(), clock)
     this.#agent = new Agent({
       nodeId: identity.nodeId,
       dialer: this.#withLocalManager(reportingClock(new WsDialer({ credentials, clock }), credentials, clock)),
@@ -201,6 +204,7 @@ export class ClusterNode {
         dismiss: () => dataPlane.dismissWitness(),
       },
       volumes: this.volumes,
+      lookAtSources: (paths) => sources.lookAt(paths),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,

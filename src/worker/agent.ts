@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
+import { bindSources, MAX_BIND_SOURCES } from '../api/bind-sources.ts'
 import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import type { AttachmentRequest, ImageRequest, ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
@@ -12,7 +13,7 @@ import { completeRanges } from '../api/node-ranges.ts'
 import { isAttachment, isStoppedAttachment } from '../api/object-facts.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import type { Holdings } from '../api/resumption.ts'
-import { isTerminal, type NodeDescription } from '../api/spec.ts'
+import { type BindSourceStates, isTerminal, type NodeDescription } from '../api/spec.ts'
 import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { Log } from '../lib/log.ts'
@@ -65,6 +66,8 @@ export interface AgentOptions {
   readonly volumes?: NodeVolumes
   /** executes the leader's commands about images; undefined if the node does not support them */
   readonly images?: NodeImages
+  /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
+  readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
   readonly peerSockets?: PeerSockets | undefined
   /** Measures what the tasks use, such as CPU and memory. The agent runs it. undefined if the node measures no usage. */
@@ -134,6 +137,8 @@ export class Agent {
   readonly #reporter: DataPlaneReporter
   readonly #stop: PlannedStop
   #previousSessionId = ''
+  /** the bind sources on which the leader wants reports */
+  #watchedSources: readonly string[] = []
   /**
    * True if the node's description changed while there was no session. The description is then sent after the next `welcome`, because that
    * session's `hello` may have been sent before the change.
@@ -189,6 +194,7 @@ export class Agent {
       describe: async () => ({
         ...options.describe(await this.#engine.describe()),
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
+        ...(options.lookAtSources && { BindSources: await options.lookAtSources(this.#bindSources()) }),
       }),
       onChange: () => this.#sendDescription(),
       facts: () => this.#engine.facts,
@@ -560,6 +566,18 @@ export class Agent {
     this.#statuses.sessionBegan((message) => session.send(message))
   }
 
+  /** The paths of this node's tasks count too, because the leader's list has no path that comes from a template. */
+  #bindSources(): readonly string[] {
+    const own = this.#assignments.tasks().flatMap(bindSources)
+    return [...new Set([...this.#watchedSources, ...own.map(({ path }) => path).sort()])].slice(0, MAX_BIND_SOURCES)
+  }
+
+  #watchSources(paths: readonly string[] = []): void {
+    if (paths.join() === this.#watchedSources.join()) return
+    this.#watchedSources = paths
+    this.#describer.refresh()
+  }
+
   #sendDescription(session = this.#sessions.current?.session): void {
     this.#hasUnsentDescription = session === undefined
     session?.send({ kind: 'describe', description: this.#describer.description ?? {} })
@@ -595,6 +613,7 @@ export class Agent {
         this.#link?.setSettings(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT, completeRanges(message.nodeRanges))
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
+        this.#watchSources(message.bindSources)
         this.#options.onClusterChange(message)
         return
       case 'open-stream':

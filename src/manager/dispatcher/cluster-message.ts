@@ -14,7 +14,12 @@ export function managerAddresses(view: StoreView): readonly ManagerAddress[] {
   return view.managers().flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
 }
 
-export function clusterMessage(view: StoreView, node: Node, keptImages: readonly string[]): ManagerMessage {
+export function clusterMessage(
+  view: StoreView,
+  node: Node,
+  keptImages: readonly string[],
+  bindSources: readonly string[],
+): ManagerMessage {
   const cluster = view.cluster()
   return {
     kind: 'cluster',
@@ -27,6 +32,7 @@ export function clusterMessage(view: StoreView, node: Node, keptImages: readonly
     taskSocket: taskSocketOf(cluster?.spec),
     cleanUp: cleanUpOf(cluster?.spec),
     keptImages,
+    ...(bindSources.length > 0 && { bindSources }),
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
     nodeRanges: nodeRangesOf(cluster?.spec),

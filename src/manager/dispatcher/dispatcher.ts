@@ -47,6 +47,7 @@ import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
 import type { SiteFeed, SiteFeedOptions } from './site-feed.ts'
 import { StreamBroker } from './stream-broker.ts'
+import { WatchedSources } from './watched-sources.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
 const DEFAULT_HEARTBEAT_MS = 5000
@@ -93,6 +94,7 @@ export class Dispatcher {
   readonly #streams: StreamBroker
   readonly #images: ImageSupply
   readonly #keptImages: KeptImages
+  readonly #bindSources: WatchedSources
   readonly #nextImages: NextImageDispatch
   readonly #writes: NodeWrites
   readonly #watch: NodeWatch
@@ -157,6 +159,7 @@ export class Dispatcher {
     this.#streams = new StreamBroker(options)
     this.#images = new ImageSupply(options)
     this.#keptImages = new KeptImages(options.view, options.imagesOfReleases)
+    this.#bindSources = new WatchedSources(options.view)
     this.#nextImages = new NextImageDispatch({ ...options, sessions: this.#sessions })
   }
 
@@ -207,6 +210,7 @@ export class Dispatcher {
       this.clocks.lead()
       this.#dataPlane.lead()
       this.#keptImages.lead()
+      this.#bindSources.lead()
       this.#clones.lead()
       if (this.#isLarge) this.#returning.expect(this.#view.count('node'))
       schedule()
@@ -555,6 +559,7 @@ export class Dispatcher {
 
   #changed(events: readonly StoreEvent[]): void {
     let clusterChanged = this.#keptImages.observe(events)
+    clusterChanged = this.#bindSources.observe(events) || clusterChanged
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     this.#nextImages.observe(events)
@@ -612,7 +617,7 @@ export class Dispatcher {
   }
 
   #sendCluster(session: Session, node: Node): void {
-    session.send(clusterMessage(this.#view, node, this.#keptImages.names))
+    session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.paths))
   }
 }
 

@@ -1,5 +1,6 @@
 // Parses and validates the messages that workers send in their sessions.
 
+import { BIND_SOURCE_STATES, MAX_BIND_SOURCE_LENGTH, MAX_BIND_SOURCES } from '../../api/bind-sources.ts'
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
 import { LIMITS } from '../../api/limits.ts'
@@ -43,8 +44,17 @@ function description(value: unknown): Fields {
   const problems = ['VolumeProblem', 'BackupProblem', 'ClearKeys', 'EngineProblem', 'CertificateExpires']
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(
     withText,
-    withTroubles(fields(value, 'description')),
+    withBindSources(withTroubles(fields(value, 'description'))),
   )
+}
+
+/** Leaves out the states that only a newer worker knows. */
+function withBindSources(description: Fields): Fields {
+  if (description.BindSources === undefined) return description
+  const known = Object.entries(fields(description.BindSources, 'BindSources')).filter(
+    ([path, state]) => path.length <= MAX_BIND_SOURCE_LENGTH && BIND_SOURCE_STATES.some((one) => one === state),
+  )
+  return { ...description, BindSources: Object.fromEntries(known.slice(0, MAX_BIND_SOURCES)) }
 }
 
 function number(value: unknown, what: string): number {

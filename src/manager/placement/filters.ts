@@ -11,6 +11,8 @@ import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from '../tasks/architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from '../tasks/constraint.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
+import { bindHomeFilter } from './bind-home-filter.ts'
+import { bindSourceFilter } from './bind-source-filter.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
 import { startsAfterOthers } from './slot-room.ts'
@@ -249,7 +251,8 @@ export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
   const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)), roomOn)
-  return withHome(filters, (nodeId) => isHomeOf(view, task, nodeId))
+  const data = bindHomeFilter(view, task)
+  return withHome(data ? [...filters, data] : filters, (nodeId) => isHomeOf(view, task, nodeId))
 }
 
 export function withHome(filters: readonly Filter[], isHome: (nodeId: string) => boolean): readonly Filter[] {
@@ -272,6 +275,7 @@ export function filtersFor(
     ingress(task),
     encryption(task, isEncrypted),
     version(task),
+    bindSourceFilter(task),
   ]
   return [ready, diskPressure, ...optional.filter((filter) => filter !== undefined)]
 }

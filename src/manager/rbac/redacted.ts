@@ -115,6 +115,7 @@ function node(stored: Node): Node {
   const {
     BackupProblem: _target,
     ClearKeys: _places,
+    BindSources: _paths,
     Proxy: _everyonesRoutes,
     FailingRoutes: _everyones,
     ...description

@@ -5,6 +5,7 @@ import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
+import { claimedDirectories, followsBindData } from '../tasks/bind-data.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
 import { isLive, isRunning } from '../tasks/slots.ts'
@@ -64,6 +65,7 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
   return live
     .filter((task) => isRunning(task) && slots.get(task.slot) === 1 && !isHeldByData(view, task))
+    .filter((task) => !followsBindData(view, service) || claimedDirectories(view, task).length === 0)
     .map((task) => ({ ...task, spec: template }))
 }
 

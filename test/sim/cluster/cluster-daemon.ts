@@ -24,6 +24,7 @@ import type { SimulatedDisk } from '../world/disk.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
 import { type Certificate, type CertifiedPeer, isWanted, tlsInfoOf, verifies } from './cluster-certificate.ts'
 import { askCertificate, ManagerPart } from './cluster-manager.ts'
+import { PICKY_HOST, PICKY_PATH } from './cluster-programs.ts'
 import type { SessionWatch } from './cluster-sessions.ts'
 import { SimulatedWorkerStorage } from './cluster-storage.ts'
 
@@ -90,6 +91,10 @@ export class Daemon {
       dataPlane,
       witness: options.witness,
       volumes: options.volumes,
+      lookAtSources: async (paths) =>
+        Object.fromEntries(
+          paths.map((path) => [path, path === PICKY_PATH && options.host !== PICKY_HOST ? 'missing' : 'local']),
+        ),
       peerSockets: options.peerSockets,
       storage: new SimulatedWorkerStorage(workerDisk.attach()),
       clock,

@@ -15,6 +15,7 @@ const ALL = [...PROGRAMS, ...SLOW_TO_SERVE, ...FAILING_LATE, 'needy', 'lengthy']
 export type Program = (typeof ALL)[number]
 
 export const PICKY_HOST = 'm1'
+export const PICKY_PATH = '/site.conf'
 
 function programOf(spec: TaskSpec | undefined): Program {
   const name = (spec?.ContainerSpec?.Image ?? '').replace(/^.*\/|:.*/g, '')
@@ -79,7 +80,8 @@ export function behaviourOf(spec: TaskSpec, random: SeededRandom, { host, regist
     startMs: between(20, 300) * slow,
     listensAfterMs,
     imageMissing: (isUnknown || registry.isDown) && !images.has(image),
-    ...(program === 'picky' && host !== PICKY_HOST && { createError: 'bind source path does not exist: /site.conf' }),
+    ...(program === 'picky' &&
+      host !== PICKY_HOST && { createError: `bind source path does not exist: ${PICKY_PATH}` }),
     ...(program === 'broken' && { startError: 'exec: "nothing": executable file not found in $PATH' }),
     ...(program === 'crashy' && { exit: { afterMs: between(200, 9_000), code: 1 } }),
     ...(program === 'dying' && { exit: { afterMs: between(8_000, 13_000), code: 1 } }),

@@ -168,7 +168,7 @@ export class DataChecker {
     const cluster = this.#cluster
     const assignment = this.#times.assignment(task)
     const recovered: (readonly [Start, Claim])[] = []
-    for (const mount of dataMounts(task)) {
+    for (const mount of dataMounts(task).filter(({ isBind }) => !isBind)) {
       const start = { machine, task, mount, assignment, view: this.#view }
       const found = contentsAt(machine, mount.name)
       if (found.some(({ id }) => id === 'torn'))

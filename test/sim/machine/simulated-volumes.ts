@@ -93,7 +93,7 @@ export class SimulatedVolumes implements NodeVolumes {
     this.#clock = clock
     this.#random = random
     engine.onState = (task, state) => {
-      for (const { name, labels } of state === 'exited' ? [] : dataMounts(task)) {
+      for (const { name, labels } of state === 'exited' ? [] : dataMounts(task).filter(({ isBind }) => !isBind)) {
         if (!this.volumes.has(name)) this.volumes.set(name, { stamp: random.id(), labels, writes: [] })
       }
       if (state === 'created' || dataMounts(task).length === 0) return

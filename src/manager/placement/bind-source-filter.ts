@@ -1,0 +1,51 @@
+// Keeps a task away from nodes that lack the sources of its bind mounts.
+
+import { bindSources } from '../../api/bind-sources.ts'
+import type { Node, Task } from '../../api/objects.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { ageMs } from '../loop/waits.ts'
+import type { StoreView } from '../store/types.ts'
+import { isReadyAndActive } from '../tasks/slots.ts'
+import type { SharedFilter } from './filters.ts'
+
+/** How long a task waits for a node's first report on a path. The node then counts as one that cannot tell. */
+const REPORT_WITHIN_MS = 3000
+
+/** A node passes unless it has reported a source as missing, so an older worker gets such tasks as before. */
+export function bindSourceFilter(task: Task): SharedFilter | undefined {
+  const paths = requiredPaths(task)
+  if (paths.length === 0) return undefined
+  const missing = ({ description }: Node): readonly string[] =>
+    paths.filter((path) => description.BindSources?.[path] === 'missing')
+  return {
+    check: ({ node }) => missing(node).length === 0,
+    asks: paths,
+    what: 'bind source path does not exist',
+    explain: (nodes) => `bind source path does not exist on ${countText(nodes, 'node')}`,
+    reason: ({ node }) => missing(node).join(', '),
+    detail: ({ node }) => `create ${missing(node).join(' and ')} there`,
+    dependsOnTasks: false,
+  }
+}
+
+/**
+ * Whether the scheduler should wait before it places the task, because a node is about to report on its bind sources. Nodes learn of a
+ * path only when its service is stored, or when they connect.
+ */
+export function awaitsBindReports(view: StoreView, task: Task, nowMs: number): boolean {
+  const paths = requiredPaths(task)
+  if (paths.length === 0) return false
+  const isRecent = (time = ''): boolean => ageMs(parseTime(time), nowMs) < REPORT_WITHIN_MS
+  const isAboutToReport = (node: Node): boolean => {
+    const states = node.description.BindSources
+    if (!states || !isReadyAndActive(node) || paths.every((path) => path in states)) return false
+    return isRecent(task.meta.createdAt) || isRecent(node.readySince)
+  }
+  return view.list('node').some(isAboutToReport)
+}
+
+function requiredPaths(task: Task): readonly string[] {
+  const required = bindSources(task).filter(({ isCreated, isTemplate }) => !isCreated && !isTemplate)
+  return [...new Set(required.map(({ path }) => path))]
+}

@@ -1,0 +1,53 @@
+// Which bind mounts of a replica keep data on a node. Without the label `io.swarmctl.binds`, a replica stays with that data as long as it
+// can (placement/bind-home-filter.ts). With `stay`, the rules for volumes apply instead, and with `anywhere` no rule does.
+
+import { bindSources } from '../../api/bind-sources.ts'
+import type { SlotSpec } from '../../api/data-mounts.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
+import type { Service, Task, Volume } from '../../api/objects.ts'
+import { labelledToStay } from '../../api/volumes/labels.ts'
+import type { StoreView } from '../store/types.ts'
+import { serviceKind } from './service-settings.ts'
+import { newest } from './slots.ts'
+
+/** Whether these rules apply to the service. Only a replicated service has slots that outlast their tasks. */
+export function followsBindData(view: StoreView, service: Service | undefined): service is Service {
+  if (!service || serviceKind(service.spec) !== 'replicated' || service.schedule) return false
+  const cluster = view.cluster()
+  const label = labelledToStay(true, {}, service.spec.Labels, cluster?.spec.Labels)
+  return label === undefined && hasFeature(cluster, 'bindData')
+}
+
+export function writtenPaths(slot: SlotSpec): readonly string[] {
+  return [...new Set(bindSources(slot).flatMap(({ path, holdsData }) => (holdsData ? path : [])))]
+}
+
+/** The records of the directories that the slot has claimed and that the task writes to. */
+export function claimedDirectories(view: StoreView, task: SlotSpec): readonly Volume[] {
+  const paths = writtenPaths(task)
+  if (paths.length === 0) return []
+  return view.volumesOfSlot(task.serviceName, task.slot).filter(({ spec }) => paths.includes(spec.Name))
+}
+
+/**
+ * The slot's task that has started last. undefined if that task was stopped or lost, because its state then does not tell whether it has
+ * ever run.
+ */
+export function lastStarted(view: StoreView, serviceId: string, slot: number): Task | undefined {
+  const ran = ['starting', 'running', 'complete', 'failed']
+  const mayHaveRun = ({ nodeId, status }: Task): boolean =>
+    nodeId !== '' && [...ran, 'shutdown', 'orphaned'].includes(status.state)
+  const tasks = view.tasksOfSlot(serviceId, slot).filter(mayHaveRun)
+  const last = newest(tasks)
+  return last && ran.includes(last.status.state) ? last : undefined
+}
+
+/** The written paths that the task's node has on a disk of its own. A path that the engine has just created is still reported as missing. */
+export function localPaths(view: StoreView, task: Task): readonly string[] {
+  const states = view.get('node', task.nodeId)?.description.BindSources ?? {}
+  const local = bindSources(task).filter(
+    ({ path, holdsData, isCreated }) =>
+      holdsData && (states[path] === 'local' || (isCreated && states[path] === 'missing')),
+  )
+  return [...new Set(local.map(({ path }) => path))]
+}
