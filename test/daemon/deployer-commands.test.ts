@@ -248,3 +248,21 @@ t.test('an operator rebalances his own services, and moves no volume', async (t)
   t.equal((await rebalance({ Services: ['blog_db'] })).status, 404)
   t.equal((await rebalance({ Volumes: true })).status, 403)
 })
+
+t.test('a plan tells a deployer only about the paths that its stack may bind', async (t) => {
+  const { admin, ci, cluster } = await deployerApi(t)
+  const BindSources = { '/srv/shop': 'missing', '/srv/other': 'missing' } as const
+  for (const node of cluster.store.list('node')) {
+    const object = { ...node, description: { ...node.description, BindSources } }
+    cluster.apply([{ kind: 'update', object, expectedVersion: node.meta.version }])
+  }
+  await admin.swarmctl('stack', 'allow', 'shop', '--folder', '/srv/shop')
+  const plan = async (...paths: readonly string[]): Promise<string> => {
+    const Services = paths.map((path) => ({ Spec: serviceOf('shop', 'app', bind(path)) }))
+    return JSON.stringify(await ci.ask('POST', '/swarmd/stacks/shop/plan', { body: { Services } }))
+  }
+  t.match(await plan('/srv/shop'), '/srv/shop does not exist')
+  t.notMatch(await plan('/srv/other'), 'does not exist')
+  t.notMatch(await plan('/srv/other', '/srv/shop'), '/srv/other does not exist')
+  t.equal((await ci.ask('GET', '/swarmd/bind-sources?path=/srv/other')).status, 403)
+})

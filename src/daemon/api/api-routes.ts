@@ -52,7 +52,7 @@ export function apiRoutes(
     ...imagePushRoutes(server),
     ...builtImageRoutes(server),
     ...nodeStreamRoutes(server),
-    ...stackRoutes(),
+    ...stackRoutes(server),
     ...releaseRoutes(server),
     ...exceptionRoutes(server),
     ...stackVolumeRoutes(server),

@@ -7,11 +7,14 @@ import { LIMITS } from '../../../../api/limits.ts'
 import { holderOf } from '../../../../api/rbac/caller.ts'
 import type { ReleaseAnswer, ReleaseOptions } from '../../../../api/releases/json.ts'
 import { deployDecoder, rollbackDecoder } from '../../../../api/releases/release-decoder.ts'
+import type { ServiceSpec } from '../../../../api/spec.ts'
 import { wantedStackDecoder } from '../../../../api/stack-decoder.ts'
-import { ANY_STACK } from '../../../../api/stack-plan.ts'
+import { ANY_STACK, type WantedStack } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
+import { groupBy } from '../../../../lib/collections/group-by.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
+import { mountWarnings, nodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
 import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
 import { type Deployment, deployWithObjects } from '../../../../manager/control/stacks/release-objects.ts'
 import { withRelease } from '../../../../manager/control/stacks/release-plan.ts'
@@ -26,8 +29,10 @@ import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '..
 import { type ClusterRoute, decodePart, leaderRoute, managerRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
+import { ClusterEngines } from '../../view/cluster-engines.ts'
 import { requireBuiltImages } from '../images/lost-images.ts'
 import { checkReleasedNetwork } from '../networks/network-create.ts'
+import { askNodes, bindSourceRoute } from './mount-findings.ts'
 import { specForVersion } from './spec-versions.ts'
 
 const RELEASES = '/swarmd/stacks/{id}/releases'
@@ -105,28 +110,43 @@ function answer(call: Call, { view }: ManagerState, stored: Deployment): void {
 }
 
 /** The routes that plan a deployment without changing anything. `/swarmd/plan` is for objects of any stack. */
-export function stackRoutes(): readonly Route[] {
+export function stackRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
+  const engines = new ClusterEngines(server.cluster, server.clock)
   return [
+    bindSourceRoute(server),
     managerRoute(
       'POST',
       '/swarmd/stacks/{id}/plan',
       { action: 'deploy', object: 'stack', recorded: false },
       async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
-        sendPlan(call, state.view, call.id)
+        await sendPlan(engines, call, state.view, call.id)
       },
     ),
     managerRoute('POST', '/swarmd/plan', { action: 'deploy', object: 'stack', recorded: false }, async (call, state) =>
-      sendPlan(call, state.view, ANY_STACK),
+      sendPlan(engines, call, state.view, ANY_STACK),
     ),
   ]
 }
 
-function sendPlan(call: Call, view: StoreView, stack: string): void {
+async function sendPlan(engines: ClusterEngines, call: Call, view: StoreView, stack: string): Promise<void> {
   const wanted = decodeJson(call, wantedStackDecoder)
   const plan = planStackDeployment(view, stack, wanted)
   if (call.rights.role !== 'admin') authorizePlan(view, call, wanted, plan.Actions)
   const surplus = stack !== ANY_STACK &&
     hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
-  sendJson(call, 200, { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus })
+  const answer = { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus }
+  const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted)
+  const findings = await askNodes(engines, nodeQuestions(view, specs))
+  const Warnings = [...(answer.Warnings ?? []), ...mountWarnings(view, specs, findings)]
+  sendJson(call, 200, { ...answer, ...(Warnings.length > 0 && { Warnings }) })
+}
+
+/**
+ * The specs that `authorizePlan` has checked, so that a deployer learns only about paths that its stack may bind. Of several services with
+ * one name, it checks just one.
+ */
+function authorizedSpecs({ Services }: WantedStack): readonly ServiceSpec[] {
+  const byName = groupBy(Services, ({ Spec }) => Spec.Name ?? '')
+  return [...byName.values()].flatMap((namesakes) => (namesakes.length === 1 ? namesakes[0]!.Spec : []))
 }
