@@ -288,7 +288,7 @@ const STACK: readonly Case[] = [
   [
     web('network_mode: container:x'),
     '4:5',
-    'service web: network_mode: "container:x" cannot be: it must be host, none or bridge; tasks of services may run on different nodes',
+    'service web: network_mode: "container:x" cannot be: it must be host, none or bridge; tasks of services may run on different nodes, unless you deploy with `swarmctl up`',
   ],
   [
     web('network_mode: host\n    networks: [n]').concat('networks: {n: {}}\n'),

@@ -3,6 +3,7 @@
 
 import { containerLabel, containerOptionProblem } from '../../api/container-labels.ts'
 import { DEPENDS_ON_LABEL, type DependencyCondition, dependsOnText } from '../../api/depends-on.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
@@ -26,6 +27,7 @@ export function extraLabels(
 ): Labels {
   const values = compact<Record<string, string>>(containerValues(service) as Record<string, string>)
   const labels: Record<string, string> = { ...hookLabels(service) }
+  if (service.joins !== undefined) labels[SERVICE.networkOf.label] = scopedName(stack, service.joins)
   for (const [name, value] of Object.entries(values)) {
     // A value is empty if the file uses a variable that is not set. Such a setting is left out.
     if (value === '') continue

@@ -277,6 +277,7 @@ function networks(
   service: ServiceModel,
   compose: ComposeModel,
 ): readonly NetworkAttachmentConfig[] {
+  if (service.joins !== undefined && service.network_mode !== 'host') return []
   const nodeNetwork = networkMode(service)
   if (nodeNetwork !== undefined) return [{ Target: nodeNetwork }]
   return [...networksOf(service)]
@@ -302,7 +303,7 @@ function networkMode({ network_mode: mode = '', networks, keyAt, at }: ServiceMo
   const where = keyAt.get('network_mode') ?? at
   if (!['host', 'none', 'bridge'].includes(mode)) {
     const reason = /^(?:service|container):/.test(mode)
-      ? 'tasks of services may run on different nodes'
+      ? 'tasks of services may run on different nodes, unless you deploy with `swarmctl up`'
       : 'name networks under `networks`'
     throw new ComposeError(where, `network_mode: ${quote(mode)} cannot be: it must be host, none or bridge; ${reason}`)
   }

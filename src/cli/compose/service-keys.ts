@@ -355,7 +355,7 @@ export const serviceShape: MapShape = map(
     mem_swappiness: applied(integer, LABEL),
     memswap_limit: applied(numberOrText, `${LABEL}: memory and swap together; -1 is no limit`),
     models: refused('a cluster runs no models; run a server of models as a service'),
-    network_mode: applied(text, 'host, none or bridge'),
+    network_mode: applied(text, 'host, none or bridge; with `up` also `service:NAME`, [like `volumes_from`](pods.md)'),
     networks: serviceNetworks,
     oom_kill_disable: applied(bool, LABEL),
     oom_score_adj: { kind: 'scalar', types: ['integer', 'string'], cast: 'integer', minimum: -1000 },
@@ -406,6 +406,7 @@ export const serviceShape: MapShape = map(
     ),
     volumes_from: forbidden(
       'To share a volume between services, define it using the top-level `volumes` option and reference it from each service that shares it using the service-level `volumes` option.',
+      list(text),
     ),
   },
   extensible,

@@ -1,7 +1,8 @@
-// Companions are slots of different services that belong on one node, because they share a local volume, directly or through others. They
-// follow from the specs alone, so they are known before any of them has a task, a volume or even a service.
+// Companions are slots of different services that belong on one node, because they share a local volume or a network namespace, directly or
+// through others. They follow from the specs alone, so they are known before any of them has a task, a volume or even a service.
 
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
@@ -19,7 +20,7 @@ export function companionsOf(view: StoreView, slot: SlotSpec): readonly SlotSpec
   const found = new Map([[slot.serviceName, slot]])
   const followed = new Set<string>()
   for (const member of found.values())
-    for (const other of neighboursOf(view, member, planned, followed))
+    for (const other of [...neighboursOf(view, member, planned, followed), ...podMatesOf(view, member, planned)])
       if (!found.has(other.serviceName)) found.set(other.serviceName, other)
   return [...found.values()].slice(1)
 }
@@ -42,6 +43,16 @@ function neighboursOf(
     })
     return writes || users.some(({ mount }) => mount.writes) ? users.map(({ other }) => other) : []
   })
+}
+
+/** The slot's owner and its joiners (tasks/pods.ts). */
+function podMatesOf(view: StoreView, slot: SlotSpec, planned: ReadonlyMap<string, ServiceSpec>): readonly SlotSpec[] {
+  const owner = networkOwnerName(slot.serviceLabels)
+  const existing = view.servicesOfStack(slot.serviceLabels[STACK_LABEL] ?? '').map(({ spec }) => spec)
+  const mates = [...existing.filter(({ Name = '' }) => !planned.has(Name)), ...planned.values()]
+    .filter(({ Name = '', Labels }) => Name === owner || networkOwnerName(Labels) === slot.serviceName)
+    .filter((spec) => !isGlobal(spec) && !isJob(spec))
+  return mates.map((spec) => slotIn(view, spec, slot.slot > firstSlot(view, slot.serviceName) ? slot.slot : undefined))
 }
 
 /** The slot's mounts that tie it to a node. It reads the slot's own labels, because its service may not exist yet. */
