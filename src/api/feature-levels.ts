@@ -65,6 +65,8 @@ export const LEVELS = {
    * An older leader would ignore the networks, secrets and configs that come with a release, and the list of objects to remove after it.
    */
   releaseObjects: 12,
+  /** An older worker would mount the packs of a project's files as they are, and let a fill replace a volume's data. */
+  projectFiles: 12,
   /** managers store the ports on which tasks listen */
   listeningPorts: 12,
   /** An older worker would kill a task that is not ready, and an older leader would send it traffic. */

@@ -3,6 +3,7 @@
 import { LEVELS } from './feature-levels.ts'
 import { taskHookLabel } from './hooks/task-hooks.ts'
 import type { Task } from './objects.ts'
+import { hasProjectFiles } from './project-files.ts'
 import { SOCKET_ROLE_LABEL } from './rbac/socket-role.ts'
 import { hasSecretVariables } from './secret-variables.ts'
 import { checksReadiness, networkOwnerName } from './service-labels.ts'
@@ -24,6 +25,7 @@ export function workerNeed({
 }: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor' | 'oneOff'>): WorkerNeed | undefined {
   if (networkOwnerName(serviceLabels)) return { level: LEVELS.pods, what: SERVICE.networkOf.label }
   if (oneOff) return { level: LEVELS.oneOffs, what: 'swarmctl run' }
+  if (hasProjectFiles(spec.ContainerSpec)) return { level: LEVELS.projectFiles, what: 'project files' }
   if (standsFor) return { level: LEVELS.hooks, what: 'pre_start' }
   if (checksReadiness(serviceLabels)) return { level: LEVELS.readiness, what: SERVICE.healthCheck.label }
   const hook = taskHookLabel(serviceLabels)

@@ -2,6 +2,7 @@ import t from 'tap'
 import { decodePack, encodePack, type PackEntry } from '../../src/api/file-pack.ts'
 import { packedMounts, packedMountsProblem } from '../../src/api/project-files.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
+import { workerNeed } from '../../src/api/worker-needs.ts'
 import { secretsOf } from '../../src/worker/tasks/status-cause.ts'
 import { aTask } from '../support/objects.ts'
 
@@ -58,5 +59,6 @@ t.test('the parts of a mount are put in order, and none may be missing', async (
 
 t.test('project files need a new worker, and are not masked', async (t) => {
   const task = aTask('t', 's', { spec: { ContainerSpec: withTargets('files:1/1:rw:/a') } })
+  t.equal(workerNeed(task)?.level, 12)
   t.strictSame(secretsOf(task, undefined), [])
 })

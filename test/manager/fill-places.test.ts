@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import type { Service } from '../../src/api/objects.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { claimVolume } from '../../src/manager/control/volumes/volume-claims.ts'
 import { fillPlaces } from '../../src/manager/volumes/fill-places.ts'
@@ -30,6 +31,8 @@ t.test('volumes that services connect are filled on one node that suits them all
     planned('four', spec([volume('dd')])),
   ]
   t.equal(nodesOf(c, services, 'aa', 'bb', 'cc', 'dd', 'unmounted'), 'n3 n3 n1 n2')
+  const member = planned('five', spec([volume('ee')], 1, { [SERVICE.networkOf.label]: 'two' }))
+  t.equal(nodesOf(c, [...services, member], 'ee'), 'n3')
 })
 
 t.test('a new volume goes to the other volumes of its service, or is refused', async (t) => {

@@ -25,7 +25,7 @@ export function requireServiceLabelLevels(view: StoreView, wanted: ServiceSpec, 
   )
     requireLevel(cluster, LEVELS.secretVariables, 'a secret as a variable')
   if (hasProjectFiles(wanted.TaskTemplate?.ContainerSpec) && !hasProjectFiles(stored?.TaskTemplate?.ContainerSpec))
-    requireLevel(cluster, LEVELS.releaseObjects, 'a mount of project files')
+    requireLevel(cluster, LEVELS.projectFiles, 'a mount of project files')
 }
 
 function requireLevels(cluster: Cluster, wanted: readonly ScopedLabels[], stored: readonly ScopedLabels[]): void {

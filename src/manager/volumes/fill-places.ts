@@ -118,7 +118,7 @@ function chooseNode(
 }
 
 function obstacle(view: StoreView, group: readonly User[], node: Node): string {
-  if (node.olderLevel !== undefined && node.olderLevel < LEVELS.releaseObjects) return 'its swarmd is too old'
+  if (node.olderLevel !== undefined && node.olderLevel < LEVELS.projectFiles) return 'its swarmd is too old'
   if (nodeObstacle(node)) return nodeObstacle(node)
   const info = nodeInfoOf(node, view)
   for (const { task } of group) {

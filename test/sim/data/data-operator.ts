@@ -53,7 +53,7 @@ export class DataOperator {
       return this.#deploy(
         this.#stacks.at(-1)!,
         'a',
-        this.#stacks.length > 1 && hasFeature(view.cluster(), 'releaseObjects'),
+        this.#stacks.length > 1 && hasFeature(view.cluster(), 'projectFiles'),
       )
     }
     const stack = this.#pick(this.#stacks)!

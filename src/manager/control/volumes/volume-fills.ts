@@ -21,7 +21,7 @@ export async function planVolumeFills(
   { Names = [], Services = [] }: VolumeFillsRequest,
 ): Promise<readonly VolumeFillJson[]> {
   const { view, clock, rights = ADMIN } = context
-  requireLevel(view.cluster(), LEVELS.releaseObjects, 'filling a volume')
+  requireLevel(view.cluster(), LEVELS.projectFiles, 'filling a volume')
   if (Names.length > LIMITS.filledVolumes || Services.length > LIMITS.releaseServices)
     throw invalidArgument(
       `a deployment fills ${LIMITS.filledVolumes} volumes of ${LIMITS.releaseServices} services at most`,
