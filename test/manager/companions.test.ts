@@ -200,6 +200,16 @@ t.test('no volume moves by itself onto other data, or to a node that is down, an
   t.match(step(cluster, record(cluster, 'n2', 'vb')), { kind: 'rest', untilMs: Date.parse(at) + 30_000 })
 })
 
+t.test('the volume of a job moves to a running service, even if it is larger', async (t) => {
+  const shop = await start(t)
+  await shop.deploy([service('a', 'va'), job('backup', 'dumps', { on: '==n3' })])
+  await survey(shop, { va: 5, dumps: 500 })
+  await shop.submit([service('a', 'va'), job('backup', 'va:ro dumps')])
+  await shop.pass(5_000)
+  await keep(shop.cluster)
+  t.same(moves(shop), ['dumps gathering n1'])
+})
+
 t.test('a drain takes the volume of a backup job along, to a node on which the job can run', async (t) => {
   const shop = await start(t)
   await shop.deploy([service('a', 'va'), job('backup', 'va:ro dumps', { on: '!=n2', after: 'a:started' })])

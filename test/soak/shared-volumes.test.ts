@@ -17,14 +17,14 @@ async function deploy(services: object): Promise<void> {
   await lab.swarmctl(`stack deploy --resolve-image never -c ${file} app`)
 }
 
-function onWorker(script: string, volumes: readonly string[], deploy: object = {}): object {
+function onWorker(script: string, volumes: readonly string[], deploy: object = { update_config: { monitor: '1s' } }): object {
   return {
     image: 'busybox',
     pull_policy: 'never',
     stop_grace_period: '1s',
     command: ['sh', '-c', script],
     volumes,
-    deploy: { placement: { constraints: ['node.role==worker'] }, update_config: { monitor: '1s' }, ...deploy },
+    deploy: { placement: { constraints: ['node.role==worker'] }, ...deploy },
   }
 }
 

@@ -6,7 +6,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { filtersOfSlot, refusalOf } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
-import { isLive } from '../tasks/slots.ts'
+import { isLive, isRunning } from '../tasks/slots.ts'
 import { nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'
 import { type MovingGroup, movingGroup, suitsAll, tasksNeeding } from './moving-group.ts'
@@ -63,8 +63,8 @@ function waitingFor(view: StoreView, volume: Volume): readonly Task[] {
 }
 
 /**
- * One option for each node that has some of the task's volumes, the one with the fewest bytes to move first. Empty if a node has them all,
- * and while one of them is moving, lost or in doubt: the task then waits for that first.
+ * One option for each node that has some of the task's volumes: first those that restart no task, then those with the fewest bytes to
+ * move. Empty if a node has them all, and while one of them is moving, lost or in doubt: the task then waits for that first.
  */
 function optionsFor(view: StoreView, task: Task): readonly Option[] {
   const choices = hasFeature(view.cluster(), 'safeUpdates') ? neededVolumes(view, task) : []
@@ -77,6 +77,7 @@ function optionsFor(view: StoreView, task: Task): readonly Option[] {
     isContested(view, volume) ||
     nodesInDoubt(view, volume).length > 0
   if (nodeIds.some((nodeId) => lackedBy(nodeId).length === 0) || choices.flat().some(isUnsettled)) return []
+  const restarts = ({ moving }: Option): number => Number(moving.some(({ tasks }) => tasks.some(isRunning)))
   const bytes = ({ moving }: Option): number =>
     moving.flatMap(({ volumes }) => volumes).reduce((sum, { sizeBytes }) => sum + Math.max(1, sizeBytes), 0)
   return nodeIds
@@ -87,7 +88,7 @@ function optionsFor(view: StoreView, task: Task): readonly Option[] {
           moving.push(movingGroup(view, groupOf(view, volume)))
       return { toNodeId, moving, obstacle: obstacleOn(view, task, moving, toNodeId) }
     })
-    .sort((a, b) => bytes(a) - bytes(b) || compareText(a.toNodeId, b.toNodeId))
+    .sort((a, b) => restarts(a) - restarts(b) || bytes(a) - bytes(b) || compareText(a.toNodeId, b.toNodeId))
 }
 
 function obstacleOn(view: StoreView, task: Task, moving: readonly MovingGroup[], nodeId: string): string {
