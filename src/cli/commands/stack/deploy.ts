@@ -8,6 +8,7 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
 import { releaseSetting } from '../../compose/compose-keys.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
+import { meaningWarnings } from '../../compose/meaning-warnings.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
 import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
@@ -127,6 +128,7 @@ async function prepare(
   const warnings: string[] = []
   const onWarning = (text: string) => void warnings.push(text)
   const files = await readCompose(context, flags, { onWarning, isBuilding: flags.on('build') })
+  for (const text of meaningWarnings(files, only)) context.stderr.write(`${text}\n`)
   return await prepareStack(context, client, flags, { stack, only, files, warnings })
 }
 
