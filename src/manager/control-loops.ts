@@ -24,6 +24,7 @@ import { Rebalancer } from './rebalance/rebalancer.ts'
 import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import { ScheduleController } from './schedules/schedule-controller.ts'
+import { BindKeeper } from './volumes/bind-keeper.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
@@ -51,6 +52,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new OrphanController(),
     new PublishedPortsWatch(),
     new StartFirstWatch(),
+    new BindKeeper(),
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),

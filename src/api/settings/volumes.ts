@@ -24,7 +24,7 @@ export const VOLUME = {
     scopes: ['cluster', 'service'],
     help: 'whether a slot returns to the node that has its bind mounts',
     format: oneOf('stay', 'anywhere'),
-    byDefault: 'anywhere',
+    unset: 'it returns if it can, and `status` tells if it cannot',
     role: 'deployer',
   }),
   copies: row({

@@ -47,7 +47,11 @@ function homeOf(view: StoreView, task: Task): Home | undefined {
   const unrecorded = last
     ? localPaths(view, last).flatMap((path) => (paths.includes(path) ? at(last.nodeId, path) : []))
     : []
-  return claimed[0] ?? unrecorded.find(({ node }) => !isDown(node))
+  const earlier = paths
+    .flatMap((path) => view.volumesNamed(path))
+    .filter(({ leftBy }) => leftBy?.some(({ service, slot }) => service === task.serviceName && slot === task.slot))
+    .flatMap(({ nodeId, spec }) => at(nodeId, spec.Name))
+  return claimed[0] ?? [...unrecorded, ...earlier].find(({ node }) => !isDown(node))
 }
 
 /** A task follows its named volumes if they have moved, because it could otherwise run on no node. */

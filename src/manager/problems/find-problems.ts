@@ -6,6 +6,7 @@ import type { Steps } from '../../lib/async/slices.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
+import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
 import { jobProblem } from './jobs.ts'
@@ -106,6 +107,7 @@ function problemsOf(
     ...releaseProblems(view, nowMs),
     ...ofUpdates,
     ...problemsOfVolumes(view, nowMs),
+    ...bindDataProblems(view),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),
     ...storeSizeProblems(view),

@@ -5,6 +5,7 @@
 //
 // New replicas are usually never PENDING, because the orchestrator asks for their nodes before it creates them (`withNodes`).
 
+import { bindSources } from '../../api/bind-sources.ts'
 import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
 import type { TaskWait } from '../../api/observe/task-wait.ts'
@@ -16,6 +17,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { awaitsBindReports } from '../placement/bind-source-filter.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import {
@@ -39,7 +41,8 @@ import { nodesToRetry, rejectionsOf } from '../placement/rejections.ts'
 import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
-import { hasEnded } from '../tasks/slots.ts'
+import { writtenPaths } from '../tasks/bind-data.ts'
+import { hasEnded, newest } from '../tasks/slots.ts'
 import type { NodeTest, VolumePlacement } from './volume-placement.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
@@ -52,6 +55,8 @@ const MAX_REFUSED_LENGTH = 100
 const WAIT_TEXT_MS = 60_000
 /** Retry delay for a task whose volume is part of another service's unanswered proposal. */
 const SHARED_NAME_MS = 20
+/** How often to check whether the wait for reports on bind sources is over. A report itself ends it at once. */
+const REPORT_POLL_MS = 500
 
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
@@ -134,6 +139,11 @@ export class Scheduler implements Controller {
         ),
       }
     }
+    const last = newest(waiting)
+    if (last && awaitsBindReports(view, last, context.nowMs)) {
+      this.#unplaced.add(serviceId)
+      return { transactions: [], requeueAtMs: context.nowMs + REPORT_POLL_MS }
+    }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
     const pass = new Pass(this.#map, this.#volumes, view, context, (name) =>
       [...this.#proposedNames.values()].some((names) => names.has(name)),
@@ -168,7 +178,10 @@ export class Scheduler implements Controller {
     const changes = transactions.flat()
     const tasks = changes.flatMap((one) => (one.kind === 'create' && one.object.kind === 'task' ? one.object : []))
     const isPlain = (task: Task): boolean =>
-      isWaiting(task) && !task.nodeId && this.#volumes.trackedMounts(view, task).length === 0
+      isWaiting(task) &&
+      !task.nodeId &&
+      this.#volumes.trackedMounts(view, task).length === 0 &&
+      bindSources(task).length === 0
     if (!this.#hasReadStore || tasks.length === 0 || tasks.length < changes.length || !tasks.every(isPlain))
       return transactions
     if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service)) return transactions
@@ -246,7 +259,7 @@ class Pass {
     const first = group[0]!
     const unstored = group.filter(({ id }) => !this.#view.get('task', id))
     this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
-    if (this.#volumes.trackedMounts(this.#view, first).length > 0) {
+    if (this.#volumes.trackedMounts(this.#view, first).length > 0 || writtenPaths(first).length > 0) {
       // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
       for (const task of group)
         if ((this.againAtMs ?? Infinity) > this.#nowMs + SHARED_NAME_MS)
@@ -312,7 +325,7 @@ class Pass {
     return tasks.flatMap((task) => this.#spread([task], filtersOfSlot(this.#view, task), short))
   }
 
-  /** Places a task that mounts volumes. Such tasks are placed one by one, because each slot has its own data. */
+  /** Places a task that mounts volumes or writes to its node. Such tasks are placed one by one, because each slot has its own data. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
     const names = this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name)
     // Wait for the other proposal, so that services that share a volume get the same node even if they are deployed together.

@@ -261,7 +261,7 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
     (!exists(volume) && volume.awaits !== 'node') ||
     // A missing volume with a claim keeps its record while a node has not reported since a restore, because that node may have a copy.
     (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
-    (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
+    (volume.spec.Name.startsWith('/') && volume.slots.length === 0 && !volume.leftBy?.length)
   const isClaimed = usersOf(view, volume).length > 0 || isImported(volume) || awaitsService(view, volume)
   if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)
     return [removed(volume), ...uncovered(view, volume, random)]

@@ -117,6 +117,7 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   const { view } = context
   const answers = !force && isKept(findVolume(view, id)) ? await surveyAll(context, 0) : undefined
   const volume = findVolume(view, id)
+  if (!force && volume.leftBy?.length) return await dismissLeftData(context, volume)
   const state = currentState(view, volume)
   const copies = volume.copies.map(
     ({ nodeId, takenAt }) => `on node ${nodeName(view, nodeId)} (of ${toSecond(takenAt)})`,
@@ -144,6 +145,11 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   if (refusals[state]) throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: ${refusals[state]}`)
   if (state === 'missing') await clearRemains(context, volume)
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
+}
+
+/** Forgets that replicas have left their data in a directory. The claims of others stay, and the keeper removes a record without claims. */
+async function dismissLeftData(context: MaintenanceContext, { id }: Volume): Promise<void> {
+  await proposeCurrent(context, (view) => [updated(findVolume(view, id), { leftBy: undefined })])
 }
 
 /**

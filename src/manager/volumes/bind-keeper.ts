@@ -1,0 +1,158 @@
+// Records on which node each replica writes through its bind mounts, and where it has left such data behind. A directory has a volume
+// record under its path, so the claim outlasts the task history, a scale-down and `stack rm`. The controller's keys are service ids.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Node, Service, Task, Volume } from '../../api/objects.ts'
+import type { TaskSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import type { VolumeSlot } from '../../api/volumes/record.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { endOfWait } from '../loop/waits.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { claimedDirectories, followsBindData, lastStarted, localPaths, writtenPaths } from '../tasks/bind-data.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { isDown } from '../tasks/slots.ts'
+import { newVolume, updated } from './binding.ts'
+
+/** How long a replica waits for a node that is down, which is enough for a reboot. */
+const BIND_WAIT_MS = 5 * 60_000
+
+type Slot = Pick<VolumeSlot, 'service' | 'slot'>
+
+export class BindKeeper implements Controller {
+  readonly name = 'bind keeper';
+
+  *start(view: StoreView): Iterable<string | undefined> {
+    for (const service of view.list('service')) yield hasMounts(service) ? service.id : undefined
+  }
+
+  *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
+    if (next?.kind === 'task' && next.spec.ContainerSpec?.Mounts?.length) yield next.serviceId
+    else if (next?.kind === 'service' && hasMounts(next)) yield next.id
+    else if (next?.kind === 'cluster') for (const { id } of view.list('service').filter(hasMounts)) yield id
+    else if (next?.kind === 'node' && old?.kind === 'node' && !isDeepStrictEqual(factsOf(old), factsOf(next))) {
+      for (const task of view.tasksOfNode(next.id)) if (task.spec.ContainerSpec?.Mounts?.length) yield task.serviceId
+      for (const { service } of view.volumesOfNode(next.id).flatMap(({ slots }) => slots)) {
+        const id = view.byName('service', service)?.id
+        if (id !== undefined) yield id
+      }
+    }
+  }
+
+  reconcile(view: StoreView, serviceId: string, context: ReconcileContext): Decision {
+    const service = view.get('service', serviceId)
+    if (!followsBindData(view, service)) return NOTHING
+    const edits = new Edits(view, context)
+    const name = service.spec.Name ?? ''
+    let requeueAtMs = Infinity
+    for (const volume of view.volumesOfService(name).filter(({ spec }) => spec.Name.startsWith('/'))) {
+      const node = view.get('node', volume.nodeId)
+      const state = node?.description.BindSources?.[volume.spec.Name]
+      const dueMs = node && isDown(node) ? endOfWait(parseTime(node.downSince), BIND_WAIT_MS, context.nowMs) : Infinity
+      for (const claim of volume.slots.filter((one) => one.service === name)) {
+        if (state === 'network' || state === 'special') edits.forget(volume, claim)
+        else if (dueMs <= context.nowMs) edits.leave(volume, claim)
+        else if (dueMs < requeueAtMs) requeueAtMs = dueMs
+      }
+    }
+    const writers = view.tasksOfService(serviceId).filter((task) => writtenPaths(task).length > 0)
+    for (const slot of new Set(writers.map((task) => task.slot))) {
+      const task = lastStarted(view, serviceId, slot)
+      if (task && !isDown(view.get('node', task.nodeId)) && !mayRollBack(view, service, task)) follow(view, edits, task)
+    }
+    const changes = edits.changes()
+    return { transactions: changes.length > 0 ? [changes] : [], ...(requeueAtMs < Infinity && { requeueAtMs }) }
+  }
+}
+
+/** Whether an unfinished update has moved the task by its constraints. The claims then stay, so that a rollback returns to the data. */
+function mayRollBack(view: StoreView, { updateStatus, previousSpec }: Service, task: Task): boolean {
+  const admits = ({ nodeId }: Volume, spec: TaskSpec | undefined): boolean => {
+    const node = view.get('node', nodeId)
+    return node !== undefined && nodeMeetsExpressions(node, spec?.Placement?.Constraints)
+  }
+  const state = updateStatus?.State
+  if (state !== 'updating' && state !== 'paused' && state !== 'rollback_started') return false
+  const before = state === 'rollback_started' ? undefined : previousSpec?.TaskTemplate
+  return claimedDirectories(view, task).some((volume) => admits(volume, before) && !admits(volume, task.spec))
+}
+
+/** Moves the slot's claims to the task's node. */
+function follow(view: StoreView, edits: Edits, task: Task): void {
+  const slot = { service: task.serviceName, slot: task.slot }
+  const paths = writtenPaths(task)
+  for (const volume of view.volumesOfSlot(slot.service, slot.slot))
+    if (volume.nodeId !== task.nodeId && paths.includes(volume.spec.Name)) edits.leave(volume, slot)
+  for (const path of localPaths(view, task)) edits.claim(task, path)
+}
+
+function hasMounts({ spec }: Service): boolean {
+  return Boolean(spec.TaskTemplate?.ContainerSpec?.Mounts?.length)
+}
+
+function factsOf({ downSince, status, description }: Node): unknown {
+  return [downSince, status.state, description.BindSources]
+}
+
+/** Collects the changes of one pass, because a transaction may write each record only once. */
+class Edits {
+  readonly #view: StoreView
+  readonly #context: ReconcileContext
+  /** by `node/path` */
+  readonly #records = new Map<string, Volume>()
+
+  constructor(view: StoreView, context: ReconcileContext) {
+    this.#view = view
+    this.#context = context
+  }
+
+  claim({ nodeId, serviceId, serviceName: service, serviceLabels, slot }: Task, path: string): void {
+    const since = formatTime(this.#context.nowMs)
+    const volume =
+      this.#at(nodeId, path) ??
+      newVolume(this.#context.random.id(), { spec: { Name: path, Labels: {} }, nodeId, storage: 'fixed' })
+    const claim = { service, serviceId, slot, stack: serviceLabels[STACK_LABEL] ?? '', since }
+    if (volume.slots.some((one) => isSame(one, claim) && one.serviceId === serviceId)) return
+    const slots = [
+      ...without(volume.slots, claim),
+      { ...claim, since: volume.slots.find((one) => isSame(one, claim))?.since ?? since },
+    ]
+    this.#put({ ...volume, slots, usedAt: since, ...(volume.leftBy && { leftBy: without(volume.leftBy, claim) }) })
+  }
+
+  leave({ nodeId, spec }: Volume, slot: Slot): void {
+    const volume = this.#at(nodeId, spec.Name)!
+    const claim = volume.slots.find((one) => isSame(one, slot))
+    if (!claim) return
+    const leftBy = [...without(volume.leftBy ?? [], slot), { ...claim, since: formatTime(this.#context.nowMs) }]
+    this.#put({ ...volume, slots: without(volume.slots, slot), leftBy })
+  }
+
+  forget({ nodeId, spec }: Volume, slot: Slot): void {
+    const volume = this.#at(nodeId, spec.Name)!
+    this.#put({ ...volume, slots: without(volume.slots, slot) })
+  }
+
+  changes(): readonly Change[] {
+    return [...this.#records.values()].map((object) =>
+      this.#view.get('volume', object.id) ? updated(object, {}) : { kind: 'create', object },
+    )
+  }
+
+  #at(nodeId: string, path: string): Volume | undefined {
+    return this.#records.get(`${nodeId}/${path}`) ?? this.#view.volumeAt(nodeId, path)
+  }
+
+  #put(volume: Volume): void {
+    this.#records.set(`${volume.nodeId}/${volume.spec.Name}`, volume)
+  }
+}
+
+function isSame(one: Slot, other: Slot): boolean {
+  return one.service === other.service && one.slot === other.slot
+}
+
+function without(claims: readonly VolumeSlot[], slot: Slot): readonly VolumeSlot[] {
+  return claims.filter((one) => !isSame(one, slot))
+}

@@ -1,0 +1,166 @@
+// Where tasks with bind mounts go, and what `status` says when their data stays behind.
+
+import t from 'tap'
+import type { ProblemJson } from '../../src/api/observe/problems.ts'
+import type { BindSourceState, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
+import { findProblems } from '../../src/manager/problems/find-problems.ts'
+import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
+import { SmallCluster } from './support/small-cluster.ts'
+import { keep, places, spec, waitText } from './support/volume-cluster.ts'
+
+const BIND: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
+const LOCAL = ['local', 'local', 'local'] as const
+
+function report(c: SmallCluster, nodeId: string, state: BindSourceState | 'nothing', path = '/srv/db'): Promise<void> {
+  const BindSources = state === 'nothing' ? {} : { [path]: state }
+  return c.changeNode(nodeId, ({ description }) => ({ description: { ...description, BindSources } }))
+}
+
+/** @param states what n1, n2 and n3 report; `old`: the worker cannot tell */
+async function start(
+  given: ServiceSpec,
+  states: readonly (BindSourceState | 'nothing' | 'old')[],
+): Promise<SmallCluster> {
+  const c = await SmallCluster.start({ cluster: { featureLevel: 12, volumesStay: true } })
+  const path = given.TaskTemplate?.ContainerSpec?.Mounts?.[0]?.Source
+  for (const [at, state] of states.entries()) if (state !== 'old') await report(c, `n${at + 1}`, state, path)
+  await c.create('db', given)
+  return c
+}
+
+function leftBehind(c: SmallCluster): readonly ProblemJson[] {
+  const facts = { nowMs: c.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+  return atOnce(findProblems(c.store, facts)).filter(({ Kind }) => Kind === 'volume')
+}
+
+function constrain(c: SmallCluster, Constraints: readonly string[], Image = 'ok'): Promise<void> {
+  return c.update('db', (old) => ({
+    ...old,
+    TaskTemplate: { ContainerSpec: { ...old.TaskTemplate?.ContainerSpec, Image }, Placement: { Constraints } },
+  }))
+}
+
+t.test('a task waits for a node with its source, and takes one on which it appears', async (t) => {
+  const c = await start(spec([{ ...BIND, ReadOnly: true }], 2), ['missing', 'missing', 'missing'])
+  t.equal(await places(c), '')
+  t.equal(waitText(c), 'no suitable node (bind source path does not exist on 3 nodes: /srv/db)')
+  await report(c, 'n3', 'local')
+  t.equal(await places(c), 'n3 n3')
+})
+
+t.test('an old worker, and an engine that creates the source, get the task', async (t) => {
+  t.equal(await places(await start(spec([BIND]), ['missing', 'old', 'missing'])), 'n2')
+  const created = { ...BIND, BindOptions: { CreateMountpoint: true } }
+  t.equal(await places(await start(spec([created]), ['missing', 'missing', 'missing'])), 'n1')
+})
+
+t.test('the first tasks wait for the reports of all nodes, but not for a silent node', async (t) => {
+  const c = await start(spec([BIND], 2), ['nothing', 'nothing', 'nothing'])
+  for (const [id, state] of [
+    ['n2', 'local'],
+    ['n1', 'missing'],
+    ['n3', 'local'],
+  ] as const) {
+    await c.clock.advance(200)
+    await report(c, id, state)
+  }
+  t.equal(await places(c), 'n2 n3')
+  t.equal(await places(await start(spec([BIND]), ['missing', 'nothing', 'missing'])), 'n2')
+})
+
+t.test('a writer stays through updates, restarts, elections, a scale to 0 and a reboot', async (t) => {
+  const c = await start(spec([BIND]), ['missing', 'missing', 'local'])
+  t.equal(await places(c), 'n3')
+  for (const id of ['n1', 'n2']) await report(c, id, 'local')
+  await c.force('db')
+  t.equal(await places(c), 'n3', 'update')
+  await c.kill(c.running('db')[0]!)
+  c.elect()
+  t.equal(await places(c), 'n3', 'restart')
+  await c.scale('db', 0)
+  await places(c)
+  await c.scale('db', 1)
+  t.equal(await places(c), 'n3', 'scale')
+  t.same(movableTasks(c.store, c.service('db')), [], 'rebalancing')
+  await c.takeDown('n3')
+  t.equal(await places(c), '')
+  t.match(waitText(c), 'it has written to /srv/db on node n3, and waits some minutes for that node')
+  await c.bringBack('n3')
+  await report(c, 'n3', 'missing')
+  t.equal(await places(c), 'n3', 'reboot')
+  await c.kill(c.running('db')[0]!)
+  t.equal(await places(c), '', 'a disk that is not mounted yet is no reason to leave')
+  t.same(leftBehind(c), [])
+})
+
+t.test('only data on a disk of the node ties a task', async (t) => {
+  const cases: readonly (readonly [string, ServiceSpec, BindSourceState])[] = [
+    ['read-only', spec([{ ...BIND, ReadOnly: true }]), 'local'],
+    ['socket', spec([BIND]), 'special'],
+    ['NFS', spec([BIND]), 'network'],
+    ['time zone', spec([{ ...BIND, Source: '/etc/localtime' }]), 'local'],
+    ['label', spec([BIND], 1, { 'io.swarmctl.binds': 'anywhere' }), 'local'],
+  ]
+  for (const [name, given, state] of cases) {
+    const c = await start(given, [state, state, state])
+    t.equal(await places(c), 'n1')
+    await c.takeDown('n1')
+    t.same([await places(c), leftBehind(c)], ['n2', []], name)
+  }
+})
+
+t.test('a writer that has to leave says where its data is, and can go back', async (t) => {
+  const c = await start(spec([BIND]), LOCAL)
+  t.equal(await places(c), 'n1')
+  await c.setAvailability('n1', 'drain')
+  t.equal(await places(c), 'n2')
+  await keep(c)
+  t.match(leftBehind(c), [
+    {
+      Summary: 'db has left its data in /srv/db on node n1',
+      Advice: 'make n1 active and run `swarmctl service update --constraint-add node.id==n1 db`',
+      Command: 'swarmctl volume rm n1//srv/db',
+    },
+  ])
+  await c.setAvailability('n1', 'active')
+  await c.force('db')
+  t.equal(await places(c), 'n2', 'it does not change its data again by itself')
+  await constrain(c, ['node.id==n1'])
+  t.equal(await places(c), 'n1')
+  t.same(
+    leftBehind(c).map(({ Summary }) => Summary),
+    ['db has left its data in /srv/db on node n2'],
+  )
+})
+
+t.test('a writer leaves a node that stays down', async (t) => {
+  const c = await start(spec([BIND]), LOCAL)
+  await places(c)
+  await c.takeDown('n1')
+  await c.clock.advance(240_000)
+  c.elect()
+  t.equal(await places(c), 'n2')
+  t.match(leftBehind(c), [{ Advice: 'To go back, start n1 and' }])
+})
+
+t.test('the rollback of an update that has moved a writer returns to the data', async (t) => {
+  const c = await start(spec([BIND]), LOCAL)
+  await places(c)
+  await constrain(c, ['node.id==n3'], 'crash')
+  await c.untilUpdate('db', 'paused')
+  await c.rollBack('db')
+  t.equal(await places(c), 'n1')
+  t.same(leftBehind(c), [])
+})
+
+t.test('a scale down keeps the replica with the oldest data', async (t) => {
+  const c = await start(spec([BIND]), ['missing', 'missing', 'local'])
+  await places(c)
+  await report(c, 'n1', 'local')
+  await c.scale('db', 3)
+  await places(c)
+  await c.scale('db', 1)
+  await places(c)
+  t.match(c.running('db'), [{ slot: 1, nodeId: 'n3' }])
+})

@@ -1,0 +1,101 @@
+// Bind mounts on real engines. Each host of the lab has its own /etc, so a folder there exists on one node only.
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import type { LabHost } from '../../lab/lab-host.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { shell, VolumeLab } from '../e2e/support/volume-lab.ts'
+
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+t.setTimeout(900_000)
+const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
+const lab = new VolumeLab(cluster)
+const LABELS = { 'io.swarmctl.pull-policy': 'never' }
+
+/** @returns the warnings */
+async function stack(verb: 'plan' | 'deploy', file: object): Promise<string> {
+  const path = join(n1.paths.dir, 'stack.yml')
+  writeFileSync(path, JSON.stringify(file))
+  const detach = verb === 'deploy' ? ['--detach'] : []
+  const { code, stderr } = await n1.swarmctl(['stack', verb, ...detach, '--resolve-image', 'never', '-c', path, 'app'])
+  if (code !== 0 && code !== 2) throw new Error(stderr)
+  return stderr
+}
+
+function service(...volumes: readonly string[]): object {
+  const command = ['sh', '-c', 'echo row >>/data/rows; exec pause']
+  return { image: 'busybox', command, volumes, stop_grace_period: '1s', deploy: { labels: LABELS } }
+}
+
+/** The rows that the running task reads. */
+async function rowsOn(host: LabHost): Promise<number> {
+  const { Status } = await lab.runningOn('app_db', host)
+  const read = ['exec', Status.ContainerStatus?.ContainerID ?? '', 'sh', '-c', 'sleep 0.3; wc -l </data/rows']
+  return Number(await cluster.docker(host, ...read))
+}
+
+async function status(): Promise<string> {
+  return (await n1.swarmctl(['status'])).stdout
+}
+
+t.test('a database waits for its folder, stays with it, and says so when it has to leave', async (t) => {
+  t.setTimeout(600_000)
+  const file = { services: { db: service('/etc/app-db:/data', '/var/run/docker.sock:/var/run/docker.sock') } }
+  t.match(await stack('deploy', file), /bind source \/etc\/app-db does not exist on nodes n1.*n3, so its tasks wait/)
+  await lab.task('app_db', ({ Status }) => Status.Err?.includes('bind source path does not exist on 3 nodes'))
+  t.match(await lab.swarmctl('why app_db'), 'create /etc/app-db there')
+  await shell(n3, 'mkdir /etc/app-db')
+  t.equal(await rowsOn(n3), 1)
+  t.match(await stack('plan', file), /does not exist on nodes n1.*n2, so its tasks do not run there/)
+
+  for (const host of [n1, n2]) await shell(host, 'mkdir /etc/app-db')
+  t.equal(await stack('plan', file), '')
+  await lab.swarmctl('service update --force --update-monitor 1s app_db')
+  t.equal(await rowsOn(n3), 2, 'an update')
+  await n3.powerOff()
+  await lab.task('app_db', ({ Status }) => Status.Err?.includes('it has written to /etc/app-db on node n3'))
+  await n3.boot()
+  t.equal(await rowsOn(n3), 3, 'a power cut')
+
+  await lab.swarmctl('node update --availability pause n1')
+  await lab.swarmctl('node update --availability drain n3')
+  t.equal(await rowsOn(n2), 1)
+  await lab.until('status', async () => (await status()).includes('app_db has left its data in /etc/app-db on node n3'))
+  t.comment(await status())
+  for (const name of ['n1', 'n3']) await lab.swarmctl(`node update --availability active ${name}`)
+  const { NodeID } = await cluster.swarmState(n3)
+  await lab.swarmctl(`service update --constraint-add node.id==${NodeID} app_db`)
+  t.equal(await rowsOn(n3), 4, 'the way back')
+  await lab.swarmctl('volume rm n2//etc/app-db')
+  t.notMatch(await status(), 'has left its data')
+  t.equal(await shell(n2, 'cat /etc/app-db/rows'), 'row\n', 'dismissing deletes no file')
+})
+
+t.test('a service of the docker CLI goes to the node with its source', async (t) => {
+  t.setTimeout(300_000)
+  await shell(n2, 'touch /etc/app.conf')
+  const create = 'service create --detach --no-resolve-image --label io.swarmctl.pull-policy=never --name app_web'
+  const mount = '--mount type=bind,source=/etc/app.conf,target=/app.conf,readonly'
+  await cluster.docker(n1, ...`${create} --replicas 3 ${mount} busybox pause`.split(' '))
+  await lab.runningOn('app_web', n2)
+  t.same((await cluster.docker(n1, 'service', 'ps', '--format', '{{.Node}}', 'app_web')).trim().split('\n'), [
+    'n2',
+    'n2',
+    'n2',
+  ])
+})
+
+t.test('a plan tells that a volume on a node keeps its options', async (t) => {
+  t.setTimeout(300_000)
+  const withSize = (size: string): object => ({
+    services: { tmp: service('ram:/data') },
+    volumes: { ram: { driver_opts: { type: 'tmpfs', device: 'tmpfs', o: `size=${size}` } } },
+  })
+  await cluster.docker(n2, ...'volume create -o type=tmpfs -o device=tmpfs -o o=size=1m app_ram'.split(' '))
+  t.equal(await stack('plan', withSize('1m')), '')
+  t.match(
+    await stack('plan', withSize('2m')),
+    'volume app_ram: it exists with another driver or other driver_opts on node n2',
+  )
+})
