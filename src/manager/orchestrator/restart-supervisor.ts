@@ -10,6 +10,7 @@ import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { hasLostNetwork } from '../tasks/pods.ts'
 import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, stopGraceMs } from '../tasks/service-settings.ts'
@@ -115,12 +116,14 @@ interface Condition {
   /** True if the task belongs to a job and has completed. */
   readonly done: boolean
   readonly ended: boolean
+  /** True if the task loses its place through no fault of its own: because of its node, or of its pod. */
   readonly lostNode: boolean
 }
 
 function conditionOf(plan: ServicePlan, task: Task): Condition {
   const done = isJob(plan.service.spec) && task.status.state === 'complete'
-  return { done, ended: hasEnded(task), lostNode: plan.hasLostNode(task) }
+  const lostNode = plan.hasLostNode(task) || hasLostNetwork(task) || plan.leavesForJoiner(task)
+  return { done, ended: hasEnded(task), lostNode }
 }
 
 /** @returns true if the plan resets the task's failure count */
@@ -144,7 +147,7 @@ function recover(plan: ServicePlan, task: Task): boolean {
 function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): boolean {
   const isRetry = plan.retriesElsewhere(task)
   const stop = plan.stop(task, 'shutdown', isRetry ? { isRetriedElsewhere: true } : {})
-  if (!shouldRestart(plan.service, task, slot.tasks)) {
+  if (!shouldRestart(plan.service, task, slot.tasks) && !plan.leavesForJoiner(task)) {
     plan.add(...stop)
     return false
   }
@@ -208,6 +211,8 @@ function inherited(plan: ServicePlan, task: Task, changesNode: boolean): { reado
 }
 
 function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
+  if (hasLostNetwork(task)) return `task ${task.joinedTaskId}, whose network it shared, has stopped`
+  if (lostNode && !plan.hasLostNode(task)) return `a service that shares its network cannot run on node ${task.nodeId}`
   if (lostNode) {
     const node = plan.node(task.nodeId)
     return `node ${task.nodeId} ${node ? (isDown(node) ? 'is down' : 'is drained') : 'was removed'}`

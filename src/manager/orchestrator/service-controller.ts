@@ -13,6 +13,7 @@ import type { Scheduler } from '../scheduler/scheduler.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { asJob } from '../tasks/job-runs.ts'
+import { ownerOf } from '../tasks/pods.ts'
 import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive } from '../tasks/slots.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
@@ -68,6 +69,9 @@ export class ServiceController implements Controller {
       yield event.id
     } else if (event.objectKind === 'task') {
       yield* taskConcerns(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined, view)
+      // The owner of a pod may have to follow a joiner to another node, or may have waited for its volumes.
+      const owner = next?.kind === 'task' ? ownerOf(view, next.serviceLabels) : undefined
+      if (owner) yield owner.id
     } else if (old?.kind === 'volume') {
       if (isInvalidNode(view.get('node', old.nodeId))) yield* old.slots.map(({ serviceId }) => serviceId)
     } else if (event.objectKind === 'node') {

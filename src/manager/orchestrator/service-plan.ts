@@ -11,13 +11,15 @@ import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../placement/rejections.ts'
+import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
+import { joinersOf } from '../tasks/pods.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
+import { isDown, isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, startsFirst } from '../tasks/update-run.ts'
 import { AwaitedPorts } from './awaited-ports.ts'
@@ -55,6 +57,7 @@ export class ServicePlan {
   #serviceWritten = false
   #stopsRunningTask = false
   #startsFirst: boolean | undefined
+  #joiners: readonly Service[] | undefined
 
   constructor(
     view: StoreView,
@@ -84,10 +87,29 @@ export class ServicePlan {
     return this.#view.tasksOfService(this.service.id)
   }
 
-  /** Whether the task has to leave its node now. On a drained node, a task runs on while its volumes are copied. */
+  /**
+   * Whether the task has to leave its node now. On a drained node, a task runs on while its volumes or those of its joiners are copied, and
+   * a joiner until the task that it has joined leaves.
+   */
   hasLostNode(task: Task): boolean {
     if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId)) || this.isRunningMigration(task)) return false
-    return !(task.status.state === 'running' && this.#volumes.leavesWithVolumes(this.#view, task))
+    if (task.joinedTaskId !== undefined) return isDown(this.node(task.nodeId))
+    if (task.status.state !== 'running') return true
+    const joined = this.#joinerServices()
+      .flatMap(({ id }) => this.#view.tasksOfService(id))
+      .filter((one) => one.joinedTaskId === task.id && isRunning(one))
+    return ![task, ...joined].some((one) => this.#volumes.leavesWithVolumes(this.#view, one))
+  }
+
+  /** Whether the task has to move to a node on which its joiners can run. */
+  leavesForJoiner(task: Task): boolean {
+    const joiners = this.#joinerServices()
+    return joiners.length > 0 && leavesForJoiner(this.#view, joiners, task, this.#volumes)
+  }
+
+  #joinerServices(): readonly Service[] {
+    this.#joiners ??= joinersOf(this.#view, this.service)
+    return this.#joiners
   }
 
   /** Whether the task was rejected and should be retried at once on a node that has not rejected the spec yet. */

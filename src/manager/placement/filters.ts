@@ -15,6 +15,7 @@ import { bindHomeFilter } from './bind-home-filter.ts'
 import { bindSourceFilter } from './bind-source-filter.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
+import { ownerFilter } from './owner-filter.ts'
 import { startsAfterOthers } from './slot-room.ts'
 
 export interface Filter {
@@ -44,7 +45,7 @@ function onNodes(what: string): Pick<Filter, 'what' | 'explain'> {
   return { what, explain: (nodes) => `${what} on ${countText(nodes, 'node')}` }
 }
 
-const ready: SharedFilter = {
+export const ready: SharedFilter = {
   asks: null,
   check: ({ node }) => isReadyAndActive(node) && !lacksEngine(node.description),
   explain: (nodes) => `${countText(nodes, 'node')} not available for new tasks`,
@@ -252,7 +253,9 @@ export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
   const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)), roomOn)
   const data = bindHomeFilter(view, task)
-  return withHome(data ? [...filters, data] : filters, (nodeId) => isHomeOf(view, task, nodeId))
+  return withHome(data ? [...filters, data] : filters, (nodeId) => isHomeOf(view, task, nodeId)).concat(
+    ownerFilter(view, task),
+  )
 }
 
 export function withHome(filters: readonly Filter[], isHome: (nodeId: string) => boolean): readonly Filter[] {

@@ -7,6 +7,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { claimedDirectories, followsBindData } from '../tasks/bind-data.ts'
 import { isMigration } from '../tasks/migrations.ts'
+import { podOf } from '../tasks/pods.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
 import { isLive, isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
@@ -34,6 +35,7 @@ export function obstacleOf(
   if (isJob(spec) || service.schedule) return { kind: 'never', reason: 'it is a job' }
   if (isMigration(view, service)) return { kind: 'never', reason: 'others wait for its completion' }
   if (isGlobal(spec)) return { kind: 'never', reason: 'it is global: it has a task on every node' }
+  if (podOf(view, service).length > 1) return { kind: 'never', reason: 'it shares its network with another service' }
   const data = localData(service)
   if (data && !volumes) {
     return {

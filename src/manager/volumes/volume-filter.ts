@@ -7,6 +7,7 @@ import { asItsReplica } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { type Filter, filtersOfSlot, passes } from '../placement/filters.ts'
+import { joinersFilter } from '../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../scheduler/volume-placement.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
@@ -78,7 +79,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
 
 /** All placement filters of the task, including the one for its volumes. */
 export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter[] {
-  const others = filtersOfSlot(view, task)
+  const others = [...filtersOfSlot(view, task), ...joinersFilter(view, task, { volumeFilter })]
   const own = volumeFilter(view, task, others)
   return own ? [...others, own] : others
 }
