@@ -44,6 +44,12 @@ t.test('an update has a step for each slot, in the order of their numbers', asyn
   ])
 })
 
+t.test('a slot whose new task is only prepared is still to do', async (t) => {
+  const tasks = [task('a', 1, 0), { ...task('a2', 1, 2), DesiredState: 'ready' as const }]
+  const snapshot = snapshotOf({ a: { Outdated: true }, a2: { State: 'ready', DesiredState: 'ready' } })
+  t.same(steps(tasks, { State: 'updating' }, snapshot), ['1: a > a2, to do'])
+})
+
 t.test('restarts and new slots after an update are none of its steps', async (t) => {
   const tasks = [task('a', 1, 0), task('a2', 1, 2), task('a3', 1, 5), task('b', 2, 6)]
   t.same(steps(tasks, { State: 'completed', CompletedAt: at(3) }, snapshotOf({ a3: {}, b: {} })), ['1: a > a2, done'])

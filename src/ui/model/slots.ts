@@ -8,6 +8,8 @@ import { type Condition, taskCondition } from './conditions.ts'
 import type { LogLine } from './log-reader.ts'
 import type { Snapshot } from './snapshot.ts'
 
+const TO_DO: Condition = { word: 'to do', tone: 'idle' }
+
 export interface Slot {
   /** the slot's number; for a global service, the node's name */
   readonly name: string
@@ -72,11 +74,14 @@ export function updateSteps(slots: readonly Slot[], update: UpdateStatus, snapsh
     const [newest] = known
     if (!newest) return []
     if (!isOver && snapshot.tasks.get(newest.ID)?.Outdated)
-      return [{ slot: name, from: newest, to: undefined, condition: { word: 'to do', tone: 'idle' } }]
+      return [{ slot: name, from: newest, to: undefined, condition: TO_DO }]
     if (createdMs(newest) < startMs) return []
     // In a rollback, the replaced task is the one that the failed update created, so it is simply the second newest.
     const from = update.State?.startsWith('rollback') ? known[1] : known.find((task) => createdMs(task) < startMs)
     const now = conditionOf(newest, snapshot)
+    // The new task is prepared ahead of its turn, which comes only after the update's delay.
+    const isBeforeTurn = newest.DesiredState === 'ready' && from?.DesiredState === 'running' && now.tone === 'busy'
+    if (isBeforeTurn) return [{ slot: name, from, to: newest, condition: TO_DO }]
     const condition: Condition = isOver || now.tone === 'good' ? { word: 'done', tone: 'good' } : now
     return [{ slot: name, from, to: newest, condition }]
   })
