@@ -75,7 +75,7 @@ t.test('a stack shows its graph, releases, jobs, routes and copies', async (t) =
     .getByRole('link', { name: /^db.*network back, volume data/ })
     .waitFor()
   t.match(await card('Jobs').innerText(), /backup\s+succeeded.*0 3 \* \* \*/s)
-  t.match(await card('Routes').innerText(), /shop.example.com\s+web\s+8080\s+4 tasks\s+expires in/)
+  t.match(await card('Routes').innerText(), /shop.example.com\s+web\s+8080\s+4 tasks\s+\S+\s+expires in/)
   await card('Releases').getByText('Keep carts longer').click()
   await card('Releases').getByText('+ CART_MINUTES=60').or(card('Releases').getByText('+ 60')).waitFor()
   t.match(await card('Releases').innerText(), /Larger thumbnails.*− hello:1\s+\+ hello:2/s)
