@@ -9,6 +9,7 @@ import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
 import { checkLogin } from './cluster-logins.ts'
+import { PausedUpdateWatch } from './cluster-paused-updates.ts'
 import { versionOf } from './cluster-programs.ts'
 
 export class ClusterCheckers {
@@ -17,6 +18,7 @@ export class ClusterCheckers {
   /** node and highest state of each task, also across snapshots and restarts of managers */
   readonly #tasks = new Map<string, { readonly nodeId: string; readonly state: Task['status']['state'] }>()
   readonly #dependencies = new DependencyWatch()
+  readonly #pausedUpdates = new PausedUpdateWatch()
   #highest = 0
   #highestAcknowledged = 0
 
@@ -36,6 +38,7 @@ export class ClusterCheckers {
   beginAnew(): void {
     this.#hashes.clear()
     this.#tasks.clear()
+    this.#pausedUpdates.forget()
     this.#highest = 0
     this.#highestAcknowledged = 0
   }
@@ -96,6 +99,7 @@ export class ClusterCheckers {
   #newest(event: StoreEvent, store: Store): void {
     const { old, new: next } = event
     this.#dependencies.observe(event, store)
+    this.#pausedUpdates.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)
     if (next?.kind === 'service') checkService(next, store)
     if (next?.kind === 'service' && old?.kind === 'service') checkLogin(old, next)

@@ -39,6 +39,32 @@ export const SERVICE_SCENARIOS = {
     await stage.expect('availability during an update', 'the old version answers', 0, () => stage.isWhole('web'))
   },
 
+  async 'paused update'(stage: Stage): Promise<void> {
+    const { cluster } = stage
+    const spec = stage.spec('web', 'good', stage.view.count('node'))
+    await stage.establish({ ...spec, UpdateConfig: { ...spec.UpdateConfig, FailureAction: 'pause' } })
+    await stage.updateTo('web', 'missing')
+    await stage.exit('web')
+    const recovers = (what: string): Promise<void> =>
+      stage.expect('availability during an update', `the old version answers after ${what}`, 60_000, () =>
+        stage.isWhole('web'),
+      )
+    await stage.crash('web')
+    await recovers('a crash')
+    const { machine } = stage.client.answering('web').find((run) => !run.machine.manager) ?? {}
+    if (machine)
+      await stage.withFault(machine, 'reboots', async () => {
+        machine.powerOff()
+        await cluster.advance(30_000)
+        machine.powerOn()
+      })
+    await recovers('a reboot')
+    const { nodeId } = stage.client.answering('web')[0]!.task
+    await stage.changeNodes([stage.view.get('node', nodeId)!], { Availability: 'drain' })
+    await cluster.advance(10_000)
+    await recovers('a drain')
+  },
+
   async 'dead registry'(stage: Stage): Promise<void> {
     await establishOnOneNode(stage)
     await stage.ask(registryChange(stage.cluster, true))
