@@ -48,3 +48,8 @@ export interface OneOffJson {
   readonly Reason: string
   readonly ExitCode?: number
 }
+
+/** The answer to `GET /swarmd/one-offs/{id}/output`, which comes when the attached stream has ended. */
+export interface OneOffOutputJson {
+  readonly IsComplete: boolean
+}

@@ -147,6 +147,7 @@ const OPEN: Readonly<Record<string, Open>> = {
   'POST /swarmd/jobs/{id}/resume': { to: OPERATORS, id: 'STACK_nightly' },
   'POST /swarmd/services/{id}/one-offs/create': { to: DEPLOYERS, id: 'STACK_spare', body: () => ({ Cmd: ['true'] }) },
   'GET /swarmd/one-offs/{id}': { to: DEPLOYERS, id: 'idSTACKoneoff' },
+  'GET /swarmd/one-offs/{id}/output': { to: DEPLOYERS, id: 'idSTACKoneoff' },
   'POST /swarmd/one-offs/{id}/attach': { to: DEPLOYERS, status: 400 },
   'POST /swarmd/one-offs/{id}/resize': { to: DEPLOYERS, id: 'idSTACKoneoff', status: 409 },
   'POST /swarmd/one-offs/{id}/start': { to: DEPLOYERS, id: 'idSTACKoneoff' },

@@ -265,6 +265,7 @@ class ClusterSimulation {
         ...(this.#rbacUsers?.watch.complaints() ?? []),
         ...(this.#pipelines?.watch.complaints() ?? []),
         ...(this.#pipelines?.objects.complaints() ?? []),
+        ...(this.#pipelines?.oneOffs.complaints() ?? []),
         ...this.#requests.hanging(),
       ]
       if (open.length === 0) {

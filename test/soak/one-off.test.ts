@@ -62,10 +62,10 @@ const stack = {
       image: 'busybox',
       command: ['sh', '-c', 'echo mine >/data/row; exec sleep 3600'],
       volumes: ['data:/data'],
-      deploy: { ...onOther, labels: { 'io.swarmctl.writers': '1' } },
+      deploy: onOther,
     },
   },
-  volumes: { data: {} },
+  volumes: { data: { labels: { 'io.swarmctl.writers': '1' } } },
   secrets: { key: { file: './content' } },
   configs: { conf: { file: './content' } },
 }

@@ -1,7 +1,7 @@
 // `swarmctl run` runs a one-off command in a new container of a service.
 
 import type { Duplex } from 'node:stream'
-import { ONE_OFF_RENEW_MS, type OneOffJson, type OneOffRequest } from '../../api/one-off.ts'
+import { ONE_OFF_RENEW_MS, type OneOffJson, type OneOffOutputJson, type OneOffRequest } from '../../api/one-off.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode } from '../../lib/errors.ts'
@@ -70,10 +70,28 @@ async function runToEnd(run: Run): Promise<void> {
   connection.on('error', () => {})
   signal.addEventListener('abort', () => connection.destroy())
   await start(run, connection)
-  await copyStreams(context, connection, run)
+  const isComplete = await copyStreams(context, connection, run).then(
+    () => hasWholeOutput(run),
+    () => false,
+  )
+  if (!isComplete)
+    throw new CliError(
+      'the connection was lost: the command is stopped, and its input or output may be incomplete',
+      NOT_RUN,
+    )
   const end = await awaitState(run, ({ State }) => State === 'exited' || State === 'failed', PATIENCE_MS)
-  if (!end) throw new CliError('the connection was lost while the command ran, so the command is stopped', NOT_RUN)
+  if (!end)
+    throw new CliError('the command has ended, but its exit code has not arrived: see `swarmctl status`', NOT_RUN)
   throwUnlessSuccess(end)
+}
+
+async function hasWholeOutput({ client, context, path, signal }: Run): Promise<boolean> {
+  const output = await withinTime(context.clock, PATIENCE_MS, signal, (limited) =>
+    poll(context.clock, { everyMs: POLL_MS, signal: limited }, () =>
+      client.json<OneOffOutputJson>('GET', `${path}/output`, { signal: limited }).catch(throwIfRefused),
+    ),
+  )
+  return output?.IsComplete ?? false
 }
 
 async function awaitContainer(run: Run): Promise<void> {

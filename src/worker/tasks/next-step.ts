@@ -3,6 +3,7 @@
 
 import type { HookPhase } from '../../api/hooks/task-hooks.ts'
 import type { TaskStatus } from '../../api/objects.ts'
+import { exitText } from '../../api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../../api/spec.ts'
 import type { ObservedContainer } from '../executor.ts'
 import type { Contact } from '../session/leader-contact.ts'
@@ -222,7 +223,7 @@ function failsLiveness({ checksReadiness }: TaskView, { health }: ObservedContai
 function exitError(container: ObservedContainer, unhealthy: boolean): string {
   const cause = unhealthy ? UNHEALTHY : container.error
   if (container.exitCode === 0) return cause
-  return `task: non-zero exit (${container.exitCode})${cause === '' ? '' : `: ${cause}`}`
+  return `${exitText(container.exitCode)}${cause === '' ? '' : `: ${cause}`}`
 }
 
 function start({ contact = 'recent', owner = 'ready' }: TaskView, container: ObservedContainer): Step {

@@ -58,7 +58,7 @@ export class ReleaseWatch {
     const view = this.#cluster.leader()?.manager?.store
     if (!view) return []
     const history = view.releasesOf(STACK)
-    const services = view.servicesOfStack(STACK).filter(({ preStartOf }) => !preStartOf)
+    const services = view.servicesOfStack(STACK).filter(({ preStartOf, oneOff }) => !preStartOf && !oneOff)
     const newest = history.at(-1)
     if (!newest) return services.length > 0 ? ['the stack has no release'] : []
     if (view.servicesOfStack(STACK).length === 0) return ['a removed stack has a history']

@@ -14,6 +14,7 @@ import { find } from '../../../src/manager/store/lookup.ts'
 import type { Client } from '../checks/cluster-client.ts'
 import { ReleaseWatch, STACK } from '../checks/cluster-release-watch.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import { OneOffUsers } from './cluster-one-offs.ts'
 import type { Operation } from './cluster-operator.ts'
 import { ObjectWatch, withConfig } from './cluster-release-objects.ts'
 import type { Requests } from './cluster-requests.ts'
@@ -36,6 +37,7 @@ export class Pipelines {
   readonly watch: ReleaseWatch
   readonly #cluster: SimulatedCluster
   readonly objects: ObjectWatch
+  readonly oneOffs: OneOffUsers
   readonly #requests: Requests
   readonly #random: SeededRandom
   /** the stack's files as the last deployment had them, by the names of services */
@@ -47,6 +49,7 @@ export class Pipelines {
   constructor(cluster: SimulatedCluster, requests: Requests, client: Client, random: SeededRandom) {
     this.watch = new ReleaseWatch(cluster, client)
     this.objects = new ObjectWatch(cluster)
+    this.oneOffs = new OneOffUsers(cluster, requests, client, random)
     this.#cluster = cluster
     this.#requests = requests
     this.#random = random
@@ -59,6 +62,7 @@ export class Pipelines {
       this.#cluster.machines.filter(({ manager, isStalled }) => manager?.isLeader && !isStalled),
     )
     if (!leader) return
+    if (this.#happens(0.2)) void this.oneOffs.run(`${STACK}_${this.#pick(['db', 'worker'])}`)
     do {
       const { text, perform } = this.#draw()
       const context = this.#requests.contextOf(leader)

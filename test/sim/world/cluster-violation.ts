@@ -76,6 +76,7 @@ export type ClusterProperty =
   | 'a release keeps its order'
   | 'a live release serves'
   | 'a step runs once'
+  | 'a one-off command starts once, for its client'
   | 'a migration runs once'
   | 'a migration runs alone'
   | 'a migration runs to its end'

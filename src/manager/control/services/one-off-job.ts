@@ -6,6 +6,7 @@ import { storedServiceSpec } from '../../../api/defaults.ts'
 import { oneOffName, type StandsFor } from '../../../api/hooks/step-job.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import type { OneOffRequest } from '../../../api/one-off.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
 import { VOLUME } from '../../../api/settings/volumes.ts'
 import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
@@ -21,7 +22,7 @@ import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
 import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/stand-in.ts'
 
-const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), VOLUME.writers.label, 'io.swarmctl.network-of']
+const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), SERVICE.networkOf.label]
 
 /** @throws {CodedError} CONFLICT if a volume's only writer is another task; the errors of an invalid spec */
 export function oneOffJob(

@@ -1,13 +1,17 @@
 // `/swarmd/one-offs`: the requests of `swarmctl run`. The client creates a job, attaches to its container, starts that, and renews the
 // job's lease until it has the exit code.
 
+import type { Duplex } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import type { Task } from '../../../../api/objects.ts'
-import type { OneOffRequest } from '../../../../api/one-off.ts'
+import type { OneOffOutputJson, OneOffRequest } from '../../../../api/one-off.ts'
 import { flag, list, object, texts, uint32 } from '../../../../api/validation/decode.ts'
+import { RecentMap } from '../../../../lib/collections/recent-map.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { createOneOff, findOneOff, oneOffJson, renewOneOff } from '../../../../manager/control/services/one-offs.ts'
 import { redactedText } from '../../../../manager/rbac/scoped-view.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
+import type { Engine } from '../../../engine/engine.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
 import { decodeJson, parameter, sendAnswer, sendEmpty, sendJson } from '../../http/call.ts'
 import { callerHeader } from '../../http/passed-headers.ts'
@@ -15,7 +19,9 @@ import { leaderRoute, managerRoute, type Route, rawRoute } from '../../http/rout
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
 import { ClusterEngines } from '../../view/cluster-engines.ts'
+import { EXECS_KEPT } from '../../view/cluster-view.ts'
 import { containerPath, enterTask, upgradeAtNode } from '../../view/task-access.ts'
+import { containerIdOf } from '../../view/task-containers.ts'
 
 const decoder = object<OneOffRequest>({
   Cmd: texts,
@@ -29,6 +35,8 @@ const unrecorded = { ...recorded, recorded: false } as const
 
 export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   const engines = new ClusterEngines(server.cluster, server.clock)
+  /** Whether the whole output has reached the client, by job id. Only the manager that has passed it on can know. */
+  const outputs = new RecentMap<string, Promise<boolean>>(EXECS_KEPT)
   return [
     leaderRoute('POST', '/swarmd/services/{id}/one-offs/create', recorded, async (call, state) => {
       const request = decodeJson(call, decoder)
@@ -46,7 +54,12 @@ export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Rout
       if (authorized.rights.role !== 'admin') await authorized.trail.commit()
       const stdin = task.spec.ContainerSpec?.OpenStdin ? '&stdin=1' : ''
       const url = `${containerPath(task)}/attach?stream=1&stdout=1&stderr=1${stdin}`
+      outputs.set(authorized.id, endsWithContainer(request.client, engine, task))
       return upgradeAtNode(authorized, request, engine, url)
+    }),
+    managerRoute('GET', '/swarmd/one-offs/{id}/output', unrecorded, async (call, { view }) => {
+      const IsComplete = (await outputs.get(findOneOff(view, call.id).id)) ?? false
+      sendJson(call, 200, { IsComplete } satisfies OneOffOutputJson)
     }),
     managerRoute('POST', '/swarmd/one-offs/{id}/resize', unrecorded, async (call, { view }) => {
       const task = taskOf(view, call.id)
@@ -66,6 +79,16 @@ export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Rout
       sendEmpty(call, 204)
     }),
   ]
+}
+
+/** To a client, a broken stream ends like a complete one. A complete one has ended in order, and only after its container. */
+async function endsWithContainer(client: Duplex, engine: Engine, task: Task): Promise<boolean> {
+  try {
+    await finished(client, { readable: false })
+    return !(await engine.docker().getContainer(containerIdOf(task)).inspect()).State.Running
+  } catch {
+    return false
+  }
 }
 
 function taskOf(view: StoreView, id: string): Task {

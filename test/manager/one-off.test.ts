@@ -1,0 +1,94 @@
+// The job of a one-off command: when it starts, where it runs, and how it ends.
+
+import t from 'tap'
+import type { Task } from '../../src/api/objects.ts'
+import { ONE_OFF_LEASE_MS, type OneOffJson } from '../../src/api/one-off.ts'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { createOneOff, oneOffJson, renewOneOff } from '../../src/manager/control/services/one-offs.ts'
+import { ReleasedStack, shopService } from './support/released-stack.ts'
+
+const WITH_DATA: ServiceSpec = {
+  Mode: { Replicated: { Replicas: 1 } },
+  Labels: { 'io.swarmctl.volumes': 'stay' },
+  TaskTemplate: {
+    ContainerSpec: {
+      Mounts: [
+        { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels: { 'io.swarmctl.writers': '1' } } },
+      ],
+    },
+  },
+}
+
+function create(shop: ReleasedStack): Promise<string> {
+  return shop.request((context) => createOneOff(context, 'web', { Cmd: ['shell'] }))
+}
+
+async function reach({ cluster }: ReleasedStack, id: string, state: OneOffJson['State']): Promise<Task> {
+  await cluster.until(() => oneOffJson(cluster.store, id).State === state, state)
+  return cluster.tasks(id)[0]!
+}
+
+t.test('the container starts when its client asks, and never again', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([
+    shopService('web', 'ok:v1', { EndpointSpec: { Ports: [{ TargetPort: 80, PublishMode: 'host' }] } }),
+  ])
+  const id = await create(shop)
+  await shop.pass(10_000)
+  t.equal((await reach(shop, id, 'created')).status.state, 'ready')
+  await shop.request((context) => renewOneOff(context, id, { mayStart: true }))
+  const task = await reach(shop, id, 'running')
+  t.match(task.spec, { ContainerSpec: { Image: 'ok:v1', Args: ['shell'], Healthcheck: { Test: ['NONE'] } } })
+  t.same(task.endpoint?.ports, [])
+  const status = {
+    ...task.status,
+    state: 'failed',
+    error: 'task: non-zero exit (3)',
+    container: { ExitCode: 3 },
+  } as const
+  await shop.cluster.write([{ kind: 'task-status', taskId: task.id, status }])
+  await shop.deploy([shopService('web', 'ok:v2')], { Prune: true })
+  t.same(oneOffJson(shop.cluster.store, id), { State: 'exited', Reason: '', ExitCode: 3 }, 'a release leaves it alone')
+  t.equal(shop.cluster.tasks(id).length, 1)
+  t.same(shop.summary, ['1 deploy live', '2 deploy live'])
+})
+
+t.test('the job lasts as long as its lease is renewed', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok:v1')])
+  const id = await create(shop)
+  for (let times = 0; times < 3; times++) {
+    await shop.pass(ONE_OFF_LEASE_MS - 1_000)
+    await shop.request((context) => renewOneOff(context, id))
+  }
+  await shop.pass(ONE_OFF_LEASE_MS + 1_000)
+  t.throws(() => oneOffJson(shop.cluster.store, id), { code: 'NO_SUCH_OBJECT' })
+  await shop.cluster.until(() => shop.cluster.tasks(id).length === 0, 'its task is gone')
+})
+
+t.test('a command that has not started fails when its node is lost', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok:v1')])
+  const id = await create(shop)
+  await shop.cluster.setAvailability((await reach(shop, id, 'created')).nodeId, 'drain')
+  await reach(shop, id, 'failed')
+  t.match(oneOffJson(shop.cluster.store, id).Reason, /is down or was drained/)
+})
+
+t.test('a command gets the data of a stopped service, and is then its single writer', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const { cluster } = shop
+  await shop.deploy([shopService('web', 'ok:v1', WITH_DATA)])
+  const service = shop.service('web').id
+  const { nodeId } = cluster.running(service)[0]!
+  await t.rejects(create(shop), { code: 'CONFLICT', message: /volume data allows one writer.*scale web=0/ })
+  await cluster.scale(service, 0)
+  await cluster.until(() => cluster.tasks(service).length === 0, 'the service has stopped')
+  const id = await create(shop)
+  t.equal((await reach(shop, id, 'created')).nodeId, nodeId)
+  await t.rejects(create(shop), { code: 'CONFLICT', message: /which is web-run-\w{8}: wait/ })
+  await cluster.scale(service, 1)
+  await shop.pass(10_000)
+  t.same(cluster.running(service), [], 'the service waits')
+  await cluster.untilRunning(service, 1)
+})
