@@ -140,13 +140,13 @@ t.test('piped input and output are complete, and a terminal has its size', async
   t.equal(digest(await buffer(child.stdout)), digest(BYTES))
   const steps = [
     { size: [31, 97] },
-    { type: '', until: '31 97' },
+    { type: 'stty size\n', again: true, until: '31 97' },
     { size: [40, 121] },
     { type: 'stty size\n', again: true, until: '40 121' },
     { type: 'exit 7\n', until: 'exit 7' },
   ]
   const terminal = ['python3', join(projectRoot, 'test/e2e/support/terminal.py'), JSON.stringify(steps)]
-  const shell = [...SWARMCTL, 'run', '-it', 'shop_web', 'sh', '-c', 'stty size; exec sh']
+  const shell = [...SWARMCTL, 'run', '-it', 'shop_web', 'sh']
   const { stdout } = await run([...terminal, ...shell], { env: near.clientEnv('swarmd') })
   t.match(JSON.parse(stdout), { code: 7, restored: true })
 })

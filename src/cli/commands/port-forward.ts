@@ -12,6 +12,7 @@ import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
 
 const LOOPBACK = '127.0.0.1'
+const LISTENERS_MAX = 20
 const PORT_MAX = 65_535
 
 async function portForward(context: Context, _flags: Flags, operands: readonly string[]): Promise<void> {
@@ -76,6 +77,8 @@ async function forward(client: ApiClient, path: string, port: number, local: Soc
   if (!remote) return
   remote.allowHalfOpen = true
   if (remote instanceof Socket) remote.setNoDelay()
+  // Two pipelines and TLS add more listeners than Node allows without a warning.
+  for (const side of [local, remote]) side.setMaxListeners(LISTENERS_MAX)
   await Promise.allSettled([pipeline(local, remote), pipeline(remote, local)])
 }
 

@@ -54,7 +54,7 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
       }
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined
-      authorizeWanted(view, asker, object, stored)
+      authorizeWanted(view, asker, object, stored, originOf(view, object))
       return stackIn(object.spec)
     }
     case 'remove': {
@@ -75,9 +75,10 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
 
 /**
  * @param stored undefined for a new object
+ * @param origin the object whose settings `wanted` may keep, even those that only an admin could have given it
  * @throws {CodedError} as `authorizeChange`
  */
-export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined): void {
+export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined, origin: StackObject | undefined = stored): void {
   const stack = stackIn(wanted.spec)
   if (stored && stackIn(stored.spec) !== stack)
     throw forbidden(wanted, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
@@ -87,7 +88,7 @@ export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, s
 
   const scope = scopeOf(view, stack ?? '')
   const violations = violationsOf(wanted, scope)
-  const before = stored && violations.length > 0 ? violationsOf(stored, scope) : []
+  const before = origin && violations.length > 0 ? violationsOf(origin, scope) : []
   const added = without(violations, before)
   if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
   const lock = violations.find(isLocking)
@@ -104,12 +105,17 @@ export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, s
     throw new CodedError('CONFLICT', `${wanted.kind} ${wanted.spec.Name}: the name is in use outside its stack`)
 }
 
+/** The service whose settings the job of a one-off command copies; undefined for any other object. */
+function originOf(view: StoreView, object: StackObject): Service | undefined {
+  return object.kind === 'service' && object.oneOff ? view.get('service', object.oneOff.standsFor.serviceId) : undefined
+}
+
 export function authorizeRemoval(view: StoreView, asker: Asker, object: StackObject): void {
   requireRight(asker, 'deploy', object)
   const stack = stackIn(object.spec)
   if (object.kind === 'network' && object.spec.Ingress)
     throw forbidden(object, { rule: 'network', does: 'is the ingress network' })
-  if (object.kind === 'service') requireDriversKept(object, {})
+  if (object.kind === 'service' && !object.oneOff) requireDriversKept(object, {})
   if (usersOf(view, object).some((user) => user !== stack))
     throw new CodedError('FAILED_PRECONDITION', `${object.kind} ${object.spec.Name} is in use outside its stack`)
 }

@@ -13,7 +13,6 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { validateServiceSize } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { wholeView } from '../../rbac/scoped-view.ts'
 import { newService, type Writer } from '../../specs/service-changes.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -24,14 +23,17 @@ import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volu
 
 const ALSO_KEPT = [STACK_LABEL, containerLabel('privileged'), SERVICE.networkOf.label]
 
-/** @throws {CodedError} CONFLICT if a volume's only writer is another task; the errors of an invalid spec */
+/**
+ * @param view the whole store
+ * @throws {CodedError} CONFLICT if a volume's only writer is another task; the errors of an invalid spec
+ */
 export function oneOffJob(
   view: StoreView,
   writer: Writer,
   { id, service, request }: { readonly id: string; readonly service: Service; readonly request: OneOffRequest },
 ): Service {
-  const standsFor = replicaOf(wholeView(view), service.spec, service, service.id)
-  requireNoSoleWriter(wholeView(view), service, standsFor)
+  const standsFor = replicaOf(view, service.spec, service, service.id)
+  requireNoSoleWriter(view, service, standsFor)
   const wanted: ServiceSpec = {
     ...STAND_IN_MODE,
     Labels: standInLabels(service.spec, ALSO_KEPT),

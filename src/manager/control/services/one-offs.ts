@@ -32,7 +32,9 @@ export async function createOneOff(context: ControlContext, input: string, reque
     if (standInOf(service) || service.httpRole === 'proxy' || !service.spec.TaskTemplate?.ContainerSpec)
       throw refusal(`${service.spec.Name} takes no one-off command: name a service of your own that runs containers`)
     if (rights.role !== 'admin') requireConfined(wholeView(view), slotOf(service, 0))
-    return creationOf(view, oneOffJob(view, { wallMs: clock.wallMs(), rights }, { id, service, request }))
+    // An admin may have given the service a secret or network that the caller cannot see. `exec` reaches those too.
+    const whole = wholeView(view)
+    return creationOf(whole, oneOffJob(whole, { wallMs: clock.wallMs(), rights }, { id, service, request }))
   })
   return id
 }
