@@ -127,6 +127,11 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('./commands/completion.ts')).completionCommand,
   },
   {
+    name: 'down',
+    summary: 'Remove a Compose project from the cluster, and keep its data',
+    load: async () => (await import('./commands/up/commands.ts')).downCommand,
+  },
+  {
     name: 'exec',
     summary: 'Execute a command in a running task or container of any node',
     load: async () => (await import('./commands/exec.ts')).execCommand,
@@ -175,6 +180,11 @@ export const topCommands: readonly TopEntry[] = [
     name: 'ui',
     summary: 'Show the cluster in a web browser',
     load: async () => (await import('./ui/command.ts')).uiCommand,
+  },
+  {
+    name: 'up',
+    summary: 'Run a Compose project on the cluster',
+    load: async () => (await import('./commands/up/commands.ts')).upCommand,
   },
   {
     name: 'version',

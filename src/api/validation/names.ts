@@ -5,7 +5,7 @@ import { invalidArgument } from './refusal.ts'
 
 const DNS_NAME = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/
 const FILE_NAME = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
-const LONGEST_DNS_NAME = 63
+export const LONGEST_DNS_NAME = 63
 const LONGEST_FILE_NAME = 64
 
 /** Checks the name of a service or network. */

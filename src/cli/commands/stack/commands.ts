@@ -35,7 +35,7 @@ const pruneFlag: Flag = {
   since: '1.27',
 }
 
-const resolveImageFlag: Flag = {
+export const resolveImageFlag: Flag = {
   name: 'resolve-image',
   type: textType,
   help: 'Query the registry to resolve image digest and supported platforms ("always", "changed", "never")',
@@ -50,7 +50,7 @@ const strictFlag: Flag = {
   help: 'Refuse Compose files of which something would be ignored, with a warning',
 }
 
-const registryAuthFlag: Flag = {
+export const registryAuthFlag: Flag = {
   name: 'with-registry-auth',
   type: switchType,
   help: 'Send registry authentication details to Swarm agents',

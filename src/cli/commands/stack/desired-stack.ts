@@ -33,6 +33,8 @@ export interface DesiredStack {
   readonly prune: boolean
   /** whether the Compose files ask for an automatic rollback if the deployment fails */
   readonly rollsBackOnFailure?: boolean
+  /** the services for which the registry is asked even if their image has not changed */
+  readonly alwaysResolved?: readonly string[]
 }
 
 export interface Selection {
@@ -140,7 +142,8 @@ export async function pinImages(
     const known = { deployed: specs.get(name), silentRegistries }
     const label = known.deployed?.Labels?.[STACK_IMAGE_LABEL]
     const isNew = label === undefined || label !== service.Spec.Labels?.[STACK_IMAGE_LABEL]
-    const query = resolve === 'always' || (resolve === 'changed' && isNew)
+    const query =
+      resolve === 'always' || (resolve === 'changed' && (isNew || desired.alwaysResolved?.includes(name) === true))
     const registryAuth = sendAuth ? await authOf(context, service) : ''
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
     const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })

@@ -1,0 +1,35 @@
+// Reads what the cluster has of a project. Volumes outlive `down`, so they are asked for apart from the services.
+
+import { resolve } from 'node:path/posix'
+import { packedMounts } from '../../../api/project-files.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { scopedName } from '../../compose/names.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { anyOf } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import type { Deployed } from './mounted-paths.ts'
+
+/** @throws {CliError} if the daemon is a Docker Engine, which has neither releases nor volumes that follow their tasks */
+export async function volumeNames(client: ApiClient, stack: string): Promise<readonly string[]> {
+  const filters = { name: anyOf([scopedName(stack, '')]) }
+  const volumes = await orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { filters }))
+  if (!volumes) throw new CliError(`${PROGRAM} up needs a current swarmd: upgrade it, or use ${PROGRAM} stack deploy`)
+  return volumes.map(({ Name }) => Name)
+}
+
+export function deployedProject(stack: string, specs: readonly ServiceSpec[], volumes: readonly string[]): Deployed {
+  const containers = new Map(specs.map(({ Name, TaskTemplate }) => [Name, TaskTemplate?.ContainerSpec ?? {}]))
+  const mounted = [...containers.values()].flatMap(({ Mounts = [] }) => Mounts.map(({ Source }) => Source))
+  const known = new Set([...volumes, ...mounted])
+  return {
+    hasVolume: (volume) => known.has(scopedName(stack, volume)),
+    kindAt: (service, target) => {
+      const container = containers.get(scopedName(stack, service)) ?? {}
+      const isTarget = (path = ''): boolean => resolve('/', path) === resolve('/', target)
+      if (packedMounts(container).some(({ path }) => isTarget(path))) return 'files'
+      return container.Mounts?.some(({ Type, Target }) => Type === 'bind' && isTarget(Target)) ? 'node' : undefined
+    },
+  }
+}

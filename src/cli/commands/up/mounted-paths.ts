@@ -1,0 +1,207 @@
+// Lists the paths that a project mounts, and finds out what each counts as: from the user's choice, from what it is in the cluster
+// already, and else from the rules in mount-kind.ts.
+
+import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
+import { dirname, isAbsolute, join, posix, relative, resolve, sep } from 'node:path'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import { quote } from '../../../lib/go-text/fmt.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { chosenMountKinds, type MountKind } from '../../compose/compose-keys.ts'
+import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
+import { ComposeError } from '../../compose/node.ts'
+import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
+import { folderVolume } from './volume-names.ts'
+
+export interface Project {
+  readonly stack: string
+  readonly root: string
+  /** the folder that `~` stands for */
+  readonly home: string | undefined
+}
+
+/** What the cluster has of the project. */
+export interface Deployed {
+  /** @param volume a name without the stack's */
+  hasVolume(volume: string): boolean
+  /** What a service has at this place now; undefined if that is neither travelling files nor a path of the node. */
+  kindAt(service: string, target: string): 'files' | 'node' | undefined
+}
+
+export interface PathUse {
+  readonly service: string
+  readonly mount: VolumeMountModel
+}
+
+export interface MountedPath extends Verdict, Omit<Source, 'isLocal'> {
+  /** For data: the volume, without the stack's name. It is that of a folder around the path, if that folder is data too. */
+  readonly volume?: { readonly name: string; readonly folder: string }
+}
+
+interface Source {
+  /** absolute */
+  readonly path: string
+  /** the same on every machine that has the project: `./data`, `../shared`, `~/conf`, `/srv/media` */
+  readonly name: string
+  /** whether the project means a path of this machine, and not one of the nodes */
+  readonly isLocal: boolean
+  readonly found: PathFacts['found']
+  readonly uses: readonly PathUse[]
+}
+
+/** Sorted by name. @throws {ComposeError} for a link that leaves the project, or a path whose kind would change unasked */
+export function mountedPaths(
+  model: ComposeModel,
+  project: Project,
+  deployed: Deployed,
+  warn: (text: string) => void,
+): readonly MountedPath[] {
+  const chosen = new Map([...chosenMountKinds(model)].map(([name, kind]) => [pathOf(name, project), kind]))
+  const sources = sourcesOf(model, project, chosen)
+  for (const name of chosenMountKinds(model).keys()) {
+    if (!sources.some(({ path }) => path === pathOf(name, project)))
+      warn(`x-swarmctl.mounts: ignoring ${quote(name)}, because no service mounts it`)
+  }
+  const contexts = new Set(
+    [...model.services.values()].map(({ build }) => build && resolve(build.directory, build.context ?? '.')),
+  )
+  const verdictOf = (source: Source, overlapsData: boolean): Verdict => {
+    const { path, found, isLocal } = source
+    const kind = chosen.get(path)
+    if (kind) return { kind, reason: 'set in x-swarmctl.mounts' }
+    if (!isLocal) return { kind: 'node', reason: 'an absolute path' }
+    const writableAt = writableTargets(source)
+    const verdict = mountKind({ path, found, writableAt, isBuildContext: contexts.has(path), overlapsData })
+    const wasData = verdict.kind === 'files' && deployed.hasVolume(folderVolume(source.name))
+    return wasData ? { kind: 'data', reason: 'its volume exists' } : verdict
+  }
+  const written = sources.filter((one) => writableTargets(one).length > 0 && verdictOf(one, false).kind === 'data')
+  const judged = sources.map((source) => {
+    const overlapsData = written.some(({ path }) => isInside(path, source.path) || isInside(source.path, path))
+    const verdict = verdictOf(source, overlapsData)
+    if (verdict.kind !== 'node') checkSource(source, chosen.get(source.path), project, deployed)
+    if (!chosen.has(source.path)) refuseChange(source, verdict, deployed)
+    return { ...source, ...verdict }
+  })
+  const data = new Map(judged.filter(({ kind }) => kind === 'data').map(({ path, name }) => [path, name]))
+  return judged.map((one) => (one.kind === 'data' ? { ...one, volume: volumeOf(one, data, project, deployed) } : one))
+}
+
+function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<string, MountKind>): readonly Source[] {
+  const binds = [...model.services].flatMap(([service, { volumes = [] }]) =>
+    volumes.filter(({ type }) => type === 'bind').map((mount): PathUse => ({ service, mount })),
+  )
+  const sources = [...groupBy(binds, ({ mount }) => resolve(mount.source ?? ''))].map(([path, uses]): Source => {
+    const written = uses.map(({ mount }) => mount.written ?? '').find((text) => !isAbsolute(text))
+    // `${PWD}/data` is a path of the project too. Every path would be one if the project lay in `/`.
+    const isOwn = project.root !== dirname(project.root) && isWithin(project.root, path)
+    const isLocal = isOwn || written !== undefined
+    const name = isLocal ? nameOf(path, project, !isOwn && written?.startsWith('~') === true) : path
+    const isRead = chosen.has(path) ? chosen.get(path) !== 'node' : isLocal
+    return { path, name, isLocal, uses, found: isRead ? examine(path, uses[0]!) : 'nothing' }
+  })
+  return sources.sort((a, b) => compareText(a.name, b.name))
+}
+
+function nameOf(path: string, { root, home }: Project, isOfHome: boolean): string {
+  if (isOfHome && home !== undefined) return posix.join('~', relative(home, path))
+  const name = relative(root, path)
+  return name === '' ? '.' : isWithin(root, path) ? `./${name}` : name
+}
+
+function pathOf(name: string, { root, home }: Project): string {
+  return resolve(root, name.startsWith('~') && home !== undefined ? home + name.slice(1) : name)
+}
+
+function examine(path: string, { mount }: PathUse): PathFacts['found'] {
+  try {
+    const stats = lstatSync(path, { throwIfNoEntry: false }) && statSync(path)
+    if (!stats) return 'nothing'
+    if (stats.isFile()) return stats.size === 0 ? 'empty file' : 'file'
+    if (!stats.isDirectory()) return 'special'
+    return isEmptyFolder(path) ? 'empty folder' : 'folder'
+  } catch (error) {
+    throw new ComposeError(
+      mount.at,
+      `cannot mount ${mount.written}: ${errorMessage(error)}. Make it readable, or remove it`,
+    )
+  }
+}
+
+/** A folder that cannot be read, such as that of a database, counts as full. That is an error only if it must be copied. */
+function isEmptyFolder(path: string): boolean {
+  try {
+    return readdirSync(path).every((name) => name === '.gitkeep' || name === '.gitignore')
+  } catch {
+    return false
+  }
+}
+
+function writableTargets({ uses }: Source): readonly string[] {
+  return uses.filter(({ mount }) => !mount.read_only).map(({ mount }) => resolve('/', mount.target ?? ''))
+}
+
+/** The endings of files that a program reads. If such a path is missing, the user has left out a step of the project's set-up. */
+const CONFIGURATION_FILE = /[^./]\.(?:conf|cnf|cfg|ini|toml|ya?ml|json|xml|env|sh|sql|py|pem|crt|key)$|[A-Z][a-z]+file$/
+
+function checkSource(
+  { path, name, found, uses }: Source,
+  chosen: MountKind | undefined,
+  { root }: Project,
+  deployed: Deployed,
+): void {
+  const { at } = uses[0]!.mount
+  if (found === 'nothing') {
+    const isNeeded = ({ service, mount: { bind, target = '' } }: PathUse): boolean =>
+      bind?.create_host_path === false ||
+      CONFIGURATION_FILE.test(target) ||
+      deployed.kindAt(service, target) === 'files'
+    if (chosen === undefined ? uses.some(isNeeded) : chosen === 'files')
+      throw new ComposeError(at, `${name} does not exist: create it, or remove its mount`)
+  } else if (isWithin(root, path) && !isWithin(realpathSync(root), realpathSync(path))) {
+    throw new ComposeError(
+      at,
+      `${name} is a link that leaves the project, to ${realpathSync(path)}: copy it into the project, or mount that path instead`,
+    )
+  }
+}
+
+const KIND_TEXTS: Readonly<Record<MountKind, string>> = {
+  files: 'files that travel with the release',
+  data: 'data in a volume',
+  node: 'a path of the nodes',
+}
+
+function refuseChange({ name, uses }: Source, { kind, reason }: Verdict, deployed: Deployed): void {
+  // An absolute path leaves no doubt about what the user wants.
+  if (kind === 'node') return
+  for (const { service, mount } of uses) {
+    const before = deployed.kindAt(service, mount.target ?? '')
+    // Nothing is left behind if a path of the nodes was only read.
+    if (before === undefined || before === kind || (before === 'node' && kind === 'files' && mount.read_only)) continue
+    throw new ComposeError(
+      mount.at,
+      `${mount.target} of service ${service} is ${KIND_TEXTS[before]}, but ${name} would now be ${KIND_TEXTS[kind]} (${reason}). Nothing was changed. Say in the Compose file which you want, ${before} or ${kind}:\n  x-swarmctl:\n    mounts:\n      ${quote(name)}: ${before}`,
+    )
+  }
+}
+
+/**
+ * Data stays in the volume that it is in: the path's own, or that of the nearest folder around it. New data goes into the volume of the
+ * outermost data folder, so that both mounts show the same files.
+ * @param data the names of all paths that are data
+ */
+function volumeOf(
+  { path, name }: Source,
+  data: ReadonlyMap<string, string>,
+  project: Project,
+  deployed: Deployed,
+): NonNullable<MountedPath['volume']> {
+  const around = [{ name: folderVolume(name), folder: path }]
+  for (let folder = dirname(path); folder !== dirname(folder); folder = dirname(folder))
+    around.push({ name: folderVolume(data.get(folder) ?? nameOf(folder, project, name.startsWith('~'))), folder })
+  return around.find((one) => deployed.hasVolume(one.name)) ?? around.findLast(({ folder }) => data.has(folder))!
+}
+
+const isInside = (folder: string, path: string): boolean => path !== folder && path.startsWith(join(folder, sep))
+const isWithin = (folder: string, path: string): boolean => path === folder || isInside(folder, path)

@@ -1,0 +1,45 @@
+// Applies Compose's defaults for restarts, builds, secrets and configs where they differ from those of a stack.
+
+import type { ComposeModel, FileObjectModel, ServiceModel } from '../../compose/model.ts'
+import { withDefaultTag } from '../../docker/reference.ts'
+
+export function withProjectDefaults(stack: string, model: ComposeModel): ComposeModel {
+  const all = [...model.services.values()]
+  const builders = new Map(
+    [...model.services].flatMap(([key, { build, image }]) =>
+      build ? [[withDefaultTag(image || `${stack}-${key}`), build] as const] : [],
+    ),
+  )
+  const services = [...model.services].map(([key, service]): [string, ServiceModel] => {
+    // On one host, a service can run the image that another service builds.
+    const build = service.build ?? builders.get(withDefaultTag(service.image ?? ''))
+    return [key, withRestart(build ? { ...service, build } : service)]
+  })
+  const secrets = all.flatMap(({ secrets = [], build }) => [...secrets, ...(build?.secrets ?? [])])
+  const configs = all.flatMap(({ configs = [], credential_spec }) => [...configs, { source: credential_spec?.config }])
+  return {
+    ...model,
+    services: new Map(services),
+    secrets: used(model.secrets, secrets),
+    configs: used(model.configs, configs),
+  }
+}
+
+/**
+ * Without `restart`, Compose leaves an ended container alone. The condition `none` would also end the service when its node is drained or
+ * lost, so only an explicit "no" gets it.
+ */
+function withRestart(service: ServiceModel): ServiceModel {
+  const { restart = '', deploy } = service
+  if (deploy?.restart_policy || !['', 'no', 'false'].includes(restart)) return service
+  return { ...service, deploy: { ...deploy, restart_policy: { condition: restart === '' ? 'on-failure' : 'none' } } }
+}
+
+/** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. */
+function used(
+  objects: ReadonlyMap<string, FileObjectModel>,
+  references: readonly { readonly source?: string | undefined }[],
+): ReadonlyMap<string, FileObjectModel> {
+  const names = new Set(references.map(({ source }) => source))
+  return new Map([...objects].filter(([key]) => names.has(key)))
+}

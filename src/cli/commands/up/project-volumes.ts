@@ -1,0 +1,67 @@
+// Rewrites the mounts of a project: data becomes volumes of the stack, and files that travel leave the model.
+
+import { basename, relative } from 'node:path'
+import { VOLUME } from '../../../api/settings/volumes.ts'
+import { compact } from '../../compose/fields.ts'
+import type { ComposeModel, ServiceModel, VolumeModel, VolumeMountModel } from '../../compose/model.ts'
+import type { MountedPath } from './mounted-paths.ts'
+import { anonymousVolume } from './volume-names.ts'
+
+/** Names the anonymous volumes, so that their data outlives a task, as it outlives a container that Compose creates again. */
+export function withNamedVolumes(model: ComposeModel): ComposeModel {
+  return withMounts(model, (mount, service) =>
+    (mount.type || 'volume') === 'volume' && !mount.source
+      ? { ...mount, source: anonymousVolume(service, mount.target ?? '') }
+      : mount,
+  )
+}
+
+export function withMountedPaths(model: ComposeModel, paths: readonly MountedPath[]): ComposeModel {
+  const pathOf = new Map(paths.flatMap((path) => path.uses.map(({ mount }) => [mount, path] as const)))
+  return withMounts(model, (mount) => {
+    const path = pathOf.get(mount)
+    if (!path || path.kind === 'node') return mount
+    const { target, read_only, at } = mount
+    // Compose shows an empty folder in place of a missing one.
+    if (!path.volume)
+      return path.found === 'nothing' ? compact<VolumeMountModel>({ type: 'tmpfs', target, read_only, at }) : undefined
+    // A bind mount hides the image's files, so they must not be copied into the volume.
+    const volume = { nocopy: true, ...(subpathOf(path) !== '' && { subpath: subpathOf(path) }) }
+    return compact<VolumeMountModel>({ type: 'volume', source: path.volume.name, target, read_only, volume, at })
+  })
+}
+
+/** Compose's containers always find their volumes again. In a cluster of version 0.1, tasks do so only with this label. */
+export function withStayingTasks(model: ComposeModel): ComposeModel {
+  const services = [...model.services].map(([key, service]): [string, ServiceModel] => {
+    if (!service.volumes?.some(({ type }) => (type || 'volume') === 'volume')) return [key, service]
+    const labels = new Map([[VOLUME.volumes.label, 'stay'], ...(service.deploy?.labels ?? [])])
+    return [key, { ...service, deploy: { ...service.deploy, labels } }]
+  })
+  return { ...model, services: new Map(services) }
+}
+
+/** Where data lies in its volume. A single file lies in a volume of its own under its name. */
+export function subpathOf({ path, found, volume }: MountedPath): string {
+  const inside = relative(volume?.folder ?? path, path)
+  return inside === '' && (found === 'file' || found === 'empty file') ? basename(path) : inside
+}
+
+/** Replaces each mount, or leaves it out, and declares the volumes of the new mounts. */
+function withMounts(
+  model: ComposeModel,
+  change: (mount: VolumeMountModel, service: string) => VolumeMountModel | undefined,
+): ComposeModel {
+  const volumes = new Map<string, VolumeModel>(model.volumes)
+  const services = new Map(model.services)
+  for (const [name, service] of model.services) {
+    const mounts = (service.volumes ?? []).flatMap((mount) => {
+      const next = change(mount, name)
+      if (next?.source && next !== mount && !volumes.has(next.source))
+        volumes.set(next.source, { external: false, at: mount.at })
+      return next ?? []
+    })
+    services.set(name, { ...service, volumes: mounts })
+  }
+  return { ...model, services, volumes }
+}

@@ -1,0 +1,24 @@
+// The names of the volumes that hold a project's data. A name depends on nothing but the path, because a later `up` must find the
+// same data, and two paths never get the same name.
+
+import { createHash } from 'node:crypto'
+
+const MOST_CHARACTERS = 100
+
+/** The volume's name without the stack's: `dir-data.mysql` for `./data/mysql`. */
+export function folderVolume(name: string): string {
+  return `dir-${dotted(name.replace(/^\.\//, ''))}`
+}
+
+/** The volume's name without the stack's. Each replica has its own, as each container has in Compose. */
+export function anonymousVolume(service: string, target: string): string {
+  return `anon-${dotted([service, ...target.split('/').filter(Boolean)].join('/'))}.{{.Task.Slot}}`
+}
+
+function dotted(path: string): string {
+  const words = path.match(/[\w-]+/g) ?? []
+  if (words.join('/') === path && path.length <= MOST_CHARACTERS) return words.join('.')
+  // Only these names have two dots in a row.
+  const digest = createHash('sha256').update(path).digest('hex').slice(0, 8)
+  return `${words.join('.').slice(-MOST_CHARACTERS)}..${digest}`
+}
