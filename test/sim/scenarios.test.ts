@@ -45,6 +45,8 @@ const OF_SERVICES: Cases = {
   'a drain keeps to start-first': { name: 'drain', program: 'late', order: 'start-first' },
   'rebalancing waits for the image': { name: 'rebalancing', program: 'big' },
   'a rejected task tries the other nodes': { name: 'rejection' },
+  'a task goes only to the node with its bind source': { name: 'bind source on one node' },
+  'a writer stays with its bind mount, or says that it has left': { name: 'data in a bind mount' },
   'a slot keeps its reserved room through a restart': { name: 'crash beside a waiting neighbour' },
   'start-first keeps the spread': { name: 'updates in two zones', order: 'start-first' },
   'tasks without a node leave the addresses to others': { name: 'small network' },
