@@ -9,6 +9,7 @@ import { bindSources } from '../../api/bind-sources.ts'
 import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
 import type { TaskWait } from '../../api/observe/task-wait.ts'
+import { networkOwnerName } from '../../api/service-labels.ts'
 import { isToRun } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
@@ -42,7 +43,9 @@ import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
+import { joinersOf, taskToJoin } from '../tasks/pods.ts'
 import { hasEnded, newest } from '../tasks/slots.ts'
+import { joinersFilter } from './joiner-needs.ts'
 import type { NodeTest, VolumePlacement } from './volume-placement.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
@@ -130,9 +133,10 @@ export class Scheduler implements Controller {
     // The tasks of a removed service get no node, because they are about to be removed too.
     const waiting = service ? view.tasksOfService(serviceId).filter(isWaiting) : []
     const dependency = waiting.length > 0 ? waitsFor(view, service) : undefined
+    const awaited = dependency?.services ?? waiting.flatMap((task) => networkOwnerName(task.serviceLabels) ?? [])
+    if (awaited.length > 0) this.#dependent.set(serviceId, awaited)
+    for (const name of awaited) this.#awaited.add(name, serviceId)
     if (dependency) {
-      this.#dependent.set(serviceId, dependency.services)
-      for (const name of dependency.services) this.#awaited.add(name, serviceId)
       return {
         transactions: packChanges(
           waiting.flatMap((task) => left(task, dependency.text, context.nowMs, dependency.wait)),
@@ -259,11 +263,13 @@ class Pass {
     const first = group[0]!
     const unstored = group.filter(({ id }) => !this.#view.get('task', id))
     this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
-    if (this.#volumes.trackedMounts(this.#view, first).length > 0 || writtenPaths(first).length > 0) {
+    const forJoiners = (task: Task): readonly Filter[] => joinersFilter(this.#view, task, this.#volumes)
+    const isInPod = networkOwnerName(first.serviceLabels) !== undefined || hasJoiners(this.#view, first)
+    if (isInPod || this.#volumes.trackedMounts(this.#view, first).length > 0 || writtenPaths(first).length > 0) {
       // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
       for (const task of group)
         if ((this.againAtMs ?? Infinity) > this.#nowMs + SHARED_NAME_MS)
-          this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
+          this.#placeWithVolumes(task, [...filtersOfSlot(this.#view, task), ...forJoiners(task)])
       return
     }
     const shared = filtersFor(first, this.#isEncrypted)
@@ -450,14 +456,16 @@ class Pass {
     const sharesRoom = info.hasSlotOf(task) && startsAfterOthers(this.#view, task)
     const given = wanted.length > 0 ? info.roomFor(task, sharesRoom).freeGenericResources().choose(wanted) : []
     const chosen = { nodeId: info.node.id, genericResources: given ?? [], ...(placement ? { placement } : {}) }
-    const assigned: Task = { ...task, ...chosen, ...binding.fields, ...(sharesRoom && { sharesRoom }) }
+    const joined = taskToJoin(this.#view, task, info.node.id)
+    const fields = { ...binding.fields, ...(joined && { joinedTaskId: joined.id }) }
+    const assigned: Task = { ...task, ...chosen, ...fields, ...(sharesRoom && { sharesRoom }) }
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
     // Write the whole task only if one of its fields changes. Otherwise, as for most global tasks, a version check is enough.
     const hasNewFields =
       task.nodeId !== assigned.nodeId ||
       sharesRoom ||
       assigned.genericResources.length > 0 ||
-      Object.keys(binding.fields).length > 0
+      Object.keys(fields).length > 0
     const write = hasNewFields ? updateTo(assigned) : unchanged(task)
     this.units.push([write, { kind: 'task-status', taskId: task.id, status }, ...binding.changes])
     const proposed = { ...assigned, status }
@@ -497,6 +505,11 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
     changes.push({ kind: 'task-status', taskId: task.id, status })
   }
   return changes.length > 0 ? [changes] : []
+}
+
+function hasJoiners(view: StoreView, { serviceId }: Task): boolean {
+  const service = view.get('service', serviceId)
+  return service !== undefined && joinersOf(view, service).length > 0
 }
 
 function hasAddresses(task: Task): boolean {
