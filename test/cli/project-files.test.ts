@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, symlinkSync, truncateSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import t from 'tap'
 import { decodePack } from '../../src/api/file-pack.ts'
 import { LIMITS } from '../../src/api/limits.ts'
@@ -12,6 +13,7 @@ import { packedMountsProblem } from '../../src/api/project-files.ts'
 import { requireReadable, writeDataArchive } from '../../src/cli/commands/stack/data-archive.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
 import { withProjectFiles } from '../../src/cli/commands/stack/project-files.ts'
+import { readTar } from '../../src/lib/encoding/read-tar.ts'
 
 const STACK: DesiredStack = {
   networks: { own: [], external: [] },
@@ -90,6 +92,17 @@ t.test('a data folder that cannot be read is refused with the remedy', async (t)
     if (isRoot) process.seteuid?.(0)
     chmodSync(join(root, 'pgdata'), 0o700)
   }
+})
+
+t.test('a single data file is archived under its own name, also through a link', async (t) => {
+  const root = t.testdir({ 'real.json': '{}' })
+  symlinkSync('real.json', join(root, 'acme.json'))
+  const output = new PassThrough()
+  const [archive] = await Promise.all([
+    buffer(output),
+    writeDataArchive(join(root, 'acme.json'), output, new AbortController().signal),
+  ])
+  t.strictSame(await readTar(archive), [{ name: './acme.json', isFile: true, data: Buffer.from('{}') }])
 })
 
 t.test('an archive does not end if a file has changed while it was read', async (t) => {

@@ -69,6 +69,10 @@ t.test('a fill is refused if the tasks would not get the data', async (t) => {
   t.throws(fill(on(spec([DATA]), 'n9')), /no node can take it; n1: app cannot run there/)
   await c.changeNode('n2', () => ({ olderLevel: 11 }))
   t.throws(fill(on(spec([DATA]), 'n2')), /n2: its swarmd is too old/)
+  await c.changeNode('n1', ({ description }) => ({
+    description: { ...description, Engine: { EngineVersion: '25.0.5' } },
+  }))
+  t.equal(fill(spec([{ ...DATA, VolumeOptions: { Subpath: 'acme.json' } }]))(), 'n3')
   const upgraded = await start(spec([]), { featureLevel: 12, volumesStay: false })
   t.throws(() => nodesOf(upgraded, [planned('app', spec([DATA]))], 'data'), /io.swarmctl.volumes=stay/)
 })

@@ -84,14 +84,14 @@ t.test('files travel with their modes, and follow updates, a rollback and a rebo
 })
 
 t.test('a data folder fills its volume once, and an interrupted fill does not count', async (t) => {
-  const mounts = './pgdata:/data, ./uploads:/uploads, ./acme.json:/acme.json'
-  save('shop/compose.yaml', `services:\n  db: { ${SLEEPER}, ${on('n3')}, command: sleep 1000, volumes: [${mounts}] }`)
+  const mounts = './pgdata:/data, ./uploads:/uploads'
+  save('shop/compose.yaml', `services:\n  db: { ${SLEEPER}, command: sleep 1000, volumes: [${mounts}] }`)
   save('shop/pgdata/rows', 'first\n', 0o600)
   chmodSync(join(root, 'shop/pgdata'), 0o700)
-  save('shop/acme.json', '{}\n', 0o600)
   mkdirSync(join(root, 'shop/uploads'))
   chownSync(join(root, 'shop/uploads'), 1000, 1001)
 
+  for (const node of ['n1', 'n2']) await lab.swarmctl(`node update --availability pause ${node}`)
   save('shop/pgdata/huge', '')
   truncateSync(join(root, 'shop/pgdata/huge'), 2 ** 40)
   const kill = new AbortController()
@@ -105,14 +105,9 @@ t.test('a data folder fills its volume once, and an interrupted fill does not co
   rmSync(join(root, 'shop/pgdata/huge'))
 
   t.match(await up('shop'), /Filling volume shop_\S*pgdata\S* on n3/)
-  const look = 'stat -c "%u:%g %a" /data /data/rows /uploads /acme.json; cat /acme.json; echo second >> /data/rows'
-  t.same((await inside('shop_db', look)).trim().split('\n'), [
-    '1000:1001 700',
-    '1000:1001 600',
-    '1000:1001 755',
-    '1000:1001 600',
-    '{}',
-  ])
+  for (const node of ['n1', 'n2']) await lab.swarmctl(`node update --availability active ${node}`)
+  const look = 'stat -c "%u:%g %a" /data /data/rows /uploads; echo second >> /data/rows'
+  t.same((await inside('shop_db', look)).trim().split('\n'), ['1000:1001 700', '1000:1001 600', '1000:1001 755'])
 
   save('shop/pgdata/rows', 'outdated\n')
   save('shop/uploads/late', '')
@@ -120,5 +115,10 @@ t.test('a data folder fills its volume once, and an interrupted fill does not co
   await cluster.swarmctl(n1, ...project('shop', 'down'))
   t.notMatch(await up('shop'), 'Filling')
   t.match(await inside('shop_db', 'ls /uploads; cat /data/rows'), /^first\nsecond\s*$/)
+
+  await lab.swarmctl('node update --availability drain n3')
+  await lab.volume(/uploads/, ({ Node, State }) => Node !== 'n3' && State === 'in use')
+  await taskOf('shop_db')
+  t.match(await inside('shop_db', 'stat -c %u /uploads; cat /data/rows'), /^1000\nfirst\nsecond\s*$/)
   await cluster.swarmctl(n1, ...project('shop', 'down'))
 })

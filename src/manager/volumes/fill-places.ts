@@ -19,6 +19,9 @@ import { nodeObstacle } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
 import { unheardText } from './wait-texts.ts'
 
+/** The first major version of the Docker Engine that mounts a part of a volume. */
+const SUBPATH_ENGINE = 26
+
 /** A service with the volumes of its first replica. */
 interface User {
   readonly service: Service
@@ -121,7 +124,11 @@ function obstacle(view: StoreView, group: readonly User[], node: Node): string {
   if (node.olderLevel !== undefined && node.olderLevel < LEVELS.projectFiles) return 'its swarmd is too old'
   if (nodeObstacle(node)) return nodeObstacle(node)
   const info = nodeInfoOf(node, view)
+  const engine = node.description.Engine?.EngineVersion ?? ''
   for (const { task } of group) {
+    const part = task.spec.ContainerSpec?.Mounts?.find(({ VolumeOptions }) => VolumeOptions?.Subpath)
+    if (part && Number.parseInt(engine, 10) < SUBPATH_ENGINE)
+      return `${part.Target} of ${task.serviceName} is a part of a volume, which needs Docker Engine ${SUBPATH_ENGINE} and not ${engine} (upgrade it, or mount the whole folder)`
     // The deployment replaces the tasks of an existing service, so the room that they take is no obstacle.
     const isNew = !view.byName('service', task.serviceName)
     const filters = filtersFor(task).filter(({ dependsOnTasks }) => isNew || !dependsOnTasks)
