@@ -38,6 +38,7 @@ const OF_SERVICES: Cases = {
   'no further task stops while a new one is down': { name: 'late crash', failureAction: 'rollback' },
   'nor with start-first': { name: 'late crash', order: 'start-first' },
   'a mistyped tag stops no task': { name: 'missing image', replicas: 1 },
+  'a paused update keeps the old version through a crash, a reboot and a drain': { name: 'paused update' },
   'a task runs on while its successor pulls': { name: 'update and rollback', program: 'big', replicas: 2 },
   'a dead registry stops no task': { name: 'dead registry' },
   'a new task gets traffic when it listens': { name: 'update and rollback', program: 'late', order: 'start-first' },

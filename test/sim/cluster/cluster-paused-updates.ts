@@ -34,7 +34,7 @@ export class PausedUpdateWatch {
       if (next.desiredState === 'remove' && kept && isSameVersion(kept, next)) slots.delete(slotKey(next))
       else if (!old && kept && !isSameVersion(kept, next) && isRepeatable(view, service, kept))
         throw new ClusterViolation(
-          'availability during an update',
+          'a paused update spreads no further',
           `${next.serviceName}.${next.slot || next.nodeId} ran ${versionOf(kept.spec)}, and ${id} has ${versionOf(next.spec)}`,
         )
     }

@@ -20,6 +20,7 @@ export type ClusterProperty =
   | 'availability during an update'
   | 'no task stops while too many are down'
   | 'no task stops before its successor has the image'
+  | 'a paused update spreads no further'
   | 'no traffic before a replacement listens'
   | 'exit code 0 is true'
   | 'a good change succeeds'
