@@ -77,6 +77,8 @@ export const LEVELS = {
   clocks: 12,
   /** An older leader would give the session to a clone, and never remove the clone's record. */
   clones: 12,
+  /** An older leader would leave the volumes that one task needs on different nodes. */
+  gathering: 12,
   /** An older leader would delete the record of a directory in which a replica has left its data. */
   bindData: 12,
   /** An older leader or worker would run a task in a network of its own instead of that of another service's task. */

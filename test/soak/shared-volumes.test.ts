@@ -17,7 +17,11 @@ async function deploy(services: object): Promise<void> {
   await lab.swarmctl(`stack deploy --resolve-image never -c ${file} app`)
 }
 
-function onWorker(script: string, volumes: readonly string[], deploy: object = { update_config: { monitor: '1s' } }): object {
+function onWorker(
+  script: string,
+  volumes: readonly string[],
+  deploy: object = { update_config: { monitor: '1s' } },
+): object {
   return {
     image: 'busybox',
     pull_policy: 'never',

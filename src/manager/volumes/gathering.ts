@@ -63,11 +63,11 @@ function waitingFor(view: StoreView, volume: Volume): readonly Task[] {
 }
 
 /**
- * One option for each node that has some of the task's volumes: first those that restart no task, then those with the fewest bytes to
- * move. Empty if a node has them all, and while one of them is moving, lost or in doubt: the task then waits for that first.
+ * One option for each node that has some of the task's volumes: first those that restart no task, then those with the fewest bytes to move.
+ * Empty if a node has them all, and while one of them is moving, lost or in doubt: the task then waits for that first.
  */
 function optionsFor(view: StoreView, task: Task): readonly Option[] {
-  const choices = hasFeature(view.cluster(), 'safeUpdates') ? neededVolumes(view, task) : []
+  const choices = hasFeature(view.cluster(), 'gathering') ? neededVolumes(view, task) : []
   const nodeIds = [...new Set(choices.flat().map(({ nodeId }) => nodeId))]
   const lackedBy = (nodeId: string): readonly Choice[] =>
     choices.filter((choice) => !choice.some((volume) => volume.nodeId === nodeId))
