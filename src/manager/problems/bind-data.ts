@@ -1,11 +1,12 @@
 // Data of bind mounts that has stayed on a node when its replica had to leave.
 
-import type { Volume } from '../../api/objects.ts'
+import type { Task, Volume } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData, writtenPaths } from '../tasks/bind-data.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import { command, ofService } from './problem.ts'
@@ -28,17 +29,25 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   )
   if (isStillUsed) return undefined
   const [before, now] = [nodeName(view, nodeId), nodeName(view, task.nodeId)]
-  const node = view.get('node', nodeId)
-  const reopen = isDown(node) ? `start ${before}` : node?.spec.Availability === 'drain' ? `make ${before} active` : ''
-  const back = command('service', 'update', '--constraint-add', `node.id==${nodeId}`, claim.service)
+  const dismiss = command('volume', 'rm', volumeReference(view, volume))
   const problem = ofService(view, service, {
     Kind: 'volume',
     Severity: 'warning',
     Summary: `${claim.service} has left its data in ${spec.Name} on node ${before}`,
     Cause: `replica ${claim.slot} now runs on node ${now}, and writes to the ${spec.Name} of that node`,
-    Advice: `To go back, ${reopen && `${reopen} and `}run \`${back}\`. To stay, copy what you need to ${now}, and dismiss this with the command, which deletes no file.`,
-    Command: command('volume', 'rm', volumeReference(view, volume)),
+    Advice: `To go back, ${reopening(view, task, nodeId)}run the command. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`,
+    Command: command('service', 'update', '--constraint-add', `node.id==${nodeId}`, claim.service),
     Since: claim.since ?? '',
   })
   return { ...problem, Key: `${problem.Key}/left/${nodeId}` }
+}
+
+/** What the operator must do before the node takes the task again, as the start of a sentence. */
+function reopening(view: StoreView, task: Task, nodeId: string): string {
+  const [node, name] = [view.get('node', nodeId), nodeName(view, nodeId)]
+  if (!node || isDown(node)) return `start ${name} and `
+  if (node.spec.Availability === 'drain') return `make ${name} active and `
+  return nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
+    ? ''
+    : `remove the constraint that excludes ${name} and `
 }
