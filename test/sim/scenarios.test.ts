@@ -45,6 +45,7 @@ const OF_SERVICES: Cases = {
   'a drain moves replicas in turns': { name: 'drain', program: 'late', hasHealthCheck: true },
   'a drain keeps to start-first': { name: 'drain', program: 'late', order: 'start-first' },
   'rebalancing waits for the image': { name: 'rebalancing', program: 'big' },
+  'a joiner follows its owner through updates, a crash and a drain': { name: 'pod', replicas: 2, hasHealthCheck: true },
   'a rejected task tries the other nodes': { name: 'rejection' },
   'a task goes only to the node with its bind source': { name: 'bind source on one node' },
   'a writer stays with its bind mount, or says that it has left': { name: 'data in a bind mount' },

@@ -40,6 +40,17 @@ async function hasStarted(times: number): Promise<void> {
   await cluster.waitFor(`start ${times} of the joiner`, async () => (await starts()) === times, 120_000)
 }
 
+function up(version: number): Promise<string> {
+  const file = fileWith(`services:
+  vpn: {${BOX}}, command: [sleep, ${version}d], ports: ["8080:80"], volumes: [/state],
+    healthcheck: {test: "true", interval: 1s}}
+  app: {${BOX}}, network_mode: "service:vpn", volumes: [/data], depends_on: {vpn: {condition: service_healthy}},
+    command: [sh, -c, "echo started >> /data/starts; exec httpd -f -h /data"]}
+  reader: {${BOX}}, command: [sleep, 1d], volumes_from: ["app:ro"]}
+`)
+  return swarmctl('up', '--resolve-image=never', '-f', file, '-p', 'pod')
+}
+
 async function namespaces(): Promise<number> {
   const both = await Promise.all(['pod_vpn', 'pod_app'].map((service) => exec(service, 'readlink /proc/self/ns/net')))
   return new Set(both).size
@@ -60,21 +71,20 @@ t.test('a health check passes by every name of its own service', LONG, async (t)
 })
 
 t.test("a joiner serves its owner's port, and shares its namespace and volumes", LONG, async (t) => {
-  const file = fileWith(`services:
-  vpn: {${BOX}}, command: [sleep, 1d], ports: ["8080:80"]}
-  app: {${BOX}}, network_mode: "service:vpn", volumes: [/data],
-    command: [sh, -c, "echo started >> /data/starts; exec httpd -f -h /data"]}
-  reader: {${BOX}}, command: [sleep, 1d], volumes_from: ["app:ro"]}
-`)
-  await swarmctl('up', '--resolve-image=never', '-f', file, '-p', 'pod')
+  await up(1)
   await hasStarted(1)
   t.equal(await namespaces(), 1)
   t.match(await exec('pod_app', 'ping -c1 reader'), /1 packets received/, "it has the owner's names")
   t.match(await exec('pod_reader', 'cat /data/starts; touch /data/x 2>&1; true'), /^started\n.*Read-only/)
+  t.match(
+    await swarmctl('run', 'pod_app', '--', 'wget', '-qO-', 'http://127.0.0.1/starts'),
+    /^started/,
+    'run joins too',
+  )
 })
 
 t.test('the joiner follows its owner through an update, a crash and a drain, with its data', LONG, async (t) => {
-  await swarmctl('service', 'update', '--force', 'pod_vpn')
+  await up(2)
   await hasStarted(2)
   const host = lab.host(await nodeOf('pod_vpn'))
   await cluster.docker(host, 'kill', (await cluster.docker(host, 'ps', '-qf', 'name=pod_vpn')).trim())
@@ -84,4 +94,12 @@ t.test('the joiner follows its owner through an update, a crash and a drain, wit
   t.not(await nodeOf('pod_app'), host.name)
   t.equal(await namespaces(), 1)
   t.notMatch(await swarmctl('service', 'ps', 'pod_app'), /Failed|Rejected/)
+})
+
+t.test('a joiner without an owner stops, and says why', LONG, async (t) => {
+  await swarmctl('service', 'scale', '-d', 'pod_vpn=0')
+  const waits = async (): Promise<boolean> =>
+    /waiting for service pod_vpn to start/.test(await swarmctl('why', 'pod_app'))
+  await cluster.waitFor('the joiner waits', waits, 60_000)
+  for (const host of lab.hosts) t.equal(await cluster.docker(host, 'ps', '-qf', 'name=pod_app'), '')
 })

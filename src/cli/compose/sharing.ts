@@ -7,7 +7,7 @@ import { ComposeError } from './node.ts'
 
 type Services = ComposeModel['services']
 
-export interface VolumeSource {
+interface VolumeSource {
   /** the key of the service whose mounts are taken */
   readonly service: string
   readonly isReadOnly: boolean
@@ -31,7 +31,7 @@ export function withSharing(model: ComposeModel): ComposeModel {
 }
 
 /** Reads the service's `volumes_from`. @throws {ComposeError} */
-export function volumeSources(services: Services, key: string): readonly VolumeSource[] {
+function volumeSources(services: Services, key: string): readonly VolumeSource[] {
   return (services.get(key)?.volumes_from ?? []).map((text) => {
     const [, container, name, mode] = /^(container:)?([^:]+)(?::(ro|rw))?$/.exec(text) ?? []
     if (name === undefined)

@@ -15,6 +15,7 @@ export type ClusterProperty =
   | 'a cause reveals no secret'
   | 'placement'
   | 'depends_on'
+  | 'a joiner runs only in the network of its owner'
   | 'no flapping'
   | 'what is completed is so'
   | 'availability during an update'
