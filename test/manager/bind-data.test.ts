@@ -119,7 +119,7 @@ t.test('a writer that has to leave says where its data is, and can go back', asy
   t.match(leftBehind(c), [
     {
       Summary: 'db has left its data in /srv/db on node n1',
-      Advice: /^To go back, make n1 active and run the command.*`swarmctl volume rm n1\/\/srv\/db` then dismisses/,
+      Advice: /^To go back, make n1 active and run .*`swarmctl volume rm n1\/\/srv\/db` then dismisses/,
       Command: /^swarmctl service update --constraint-add '?node.id==n1'? db$/,
     },
   ])

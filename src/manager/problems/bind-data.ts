@@ -29,14 +29,15 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   )
   if (isStillUsed) return undefined
   const [before, now] = [nodeName(view, nodeId), nodeName(view, task.nodeId)]
+  const back = command('service', 'update', '--constraint-add', `node.id==${nodeId}`, claim.service)
   const dismiss = command('volume', 'rm', volumeReference(view, volume))
   const problem = ofService(view, service, {
     Kind: 'volume',
     Severity: 'warning',
     Summary: `${claim.service} has left its data in ${spec.Name} on node ${before}`,
     Cause: `replica ${claim.slot} now runs on node ${now}, and writes to the ${spec.Name} of that node`,
-    Advice: `To go back, ${reopening(view, task, nodeId)}run the command. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`,
-    Command: command('service', 'update', '--constraint-add', `node.id==${nodeId}`, claim.service),
+    Advice: `To go back, ${reopening(view, task, nodeId)}run \`${back}\`. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`,
+    Command: back,
     Since: claim.since ?? '',
   })
   return { ...problem, Key: `${problem.Key}/left/${nodeId}` }
