@@ -56,7 +56,7 @@ async function project(test: Pick<typeof t, 'teardown'>, files: Files) {
     names: () =>
       cluster.store
         .list('service')
-        .map((service) => service.spec.Name)
+        .map((service) => service.spec.Name ?? '')
         .sort(),
     run: (...words: readonly string[]) => swarmctl(words, environment),
     up: (...flags: readonly string[]) => swarmctl(['up', '-d', '--resolve-image', 'never', ...flags], environment),
@@ -161,6 +161,19 @@ t.test('data and anonymous volumes become volumes of the stack, and files travel
     t.match(packedMounts(container(name)), [{ path: '/a.conf', isReadOnly: true }])
   }
   t.match(await up(), { exitCode: 0, stdout: /is unchanged since release 1/ })
+})
+
+t.test('a volume that binds a folder of the project is data, which the image may fill', async (t) => {
+  const bound = (device: string): string => `{driver_opts: {type: none, o: bind, device: ${device}}}`
+  const { up, container } = await project(t, {
+    'compose.yaml': `${mounting('near:/near', 'far:/far')}volumes: {near: ${bound('./db')}, far: ${bound('/srv/db')}}`,
+  })
+  await up()
+  const mounts = container('myshop_web').Mounts?.map(({ Source, VolumeOptions }) => [Source, VolumeOptions?.NoCopy])
+  t.same(mounts, [
+    ['myshop_dir-db', undefined],
+    ['myshop_far', undefined],
+  ])
 })
 
 t.test('no two paths share a volume', async (t) => {

@@ -30,7 +30,7 @@ export function releaseSetting({ extensions }: ComposeModel, name: 'keep_scale' 
 }
 
 /** What a mounted path of a project counts as: files that travel with a release, data in a volume, or a path of the nodes. */
-export const MOUNT_KINDS = ['files', 'data', 'node'] as const
+const MOUNT_KINDS = ['files', 'data', 'node'] as const
 export type MountKind = (typeof MOUNT_KINDS)[number]
 
 /** Reads `x-swarmctl.mounts`: the kinds that the user has chosen, by path. */

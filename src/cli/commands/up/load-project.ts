@@ -7,7 +7,7 @@ import type { FoundProject } from './find-project.ts'
 import { type Deployed, type MountedPath, mountedPaths } from './mounted-paths.ts'
 import { withProjectDefaults } from './project-defaults.ts'
 import { withProjectNetworks } from './project-networks.ts'
-import { withMountedPaths, withNamedVolumes, withStayingTasks } from './project-volumes.ts'
+import { withBoundFolders, withMountedPaths, withNamedVolumes, withStayingTasks } from './project-volumes.ts'
 import { withValidNames } from './service-names.ts'
 
 export interface LoadedProject {
@@ -25,7 +25,7 @@ export function loadProject({ name: stack, files, settings }: FoundProject, depl
   const named = withValidNames(stack, withProjectDefaults(stack, loaded.model), warn)
   const connected = withProjectNetworks(stack, named, warn)
   // `volumes_from` must copy anonymous volumes with their names, and bind mounts before files that travel leave the model.
-  const model = withSharing(withNamedVolumes(connected))
+  const model = withSharing(withNamedVolumes(withBoundFolders(connected, settings.directory)))
   const project = { stack, root: settings.directory, home: settings.environment.HOME }
   const paths = mountedPaths(model, project, deployed, warn)
   return { model: withStayingTasks(withMountedPaths(model, paths)), paths, warnings }

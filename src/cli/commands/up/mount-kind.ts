@@ -41,13 +41,12 @@ export function mountKind({ found, path, writableAt, isBuildContext, overlapsDat
         : { kind: 'files', reason: 'a single file' }
     case 'empty folder':
     case 'folder': {
-      if (overlapsData) return { kind: 'data', reason: 'overlaps other data' }
-      if (isReadOnly) return { kind: 'files', reason: 'read-only' }
       const isRead = (target: string): boolean =>
         READ_FOLDER.test(target) || (isBuildContext && target.startsWith('/etc/'))
-      return found === 'folder' && writableAt.every(isRead)
-        ? { kind: 'files', reason: 'configuration' }
-        : { kind: 'data', reason: 'writable' }
+      if (!isReadOnly && (found === 'empty folder' || !writableAt.every(isRead)))
+        return { kind: 'data', reason: 'writable' }
+      if (overlapsData) return { kind: 'data', reason: 'overlaps other data' }
+      return { kind: 'files', reason: isReadOnly ? 'read-only' : 'configuration' }
     }
   }
 }

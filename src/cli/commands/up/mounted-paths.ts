@@ -1,7 +1,7 @@
 // Lists the paths that a project mounts, and finds out what each counts as: from the user's choice, from what it is in the cluster
 // already, and else from the rules in mount-kind.ts.
 
-import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, join, posix, relative, resolve, sep } from 'node:path'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
@@ -11,7 +11,7 @@ import { chosenMountKinds, type MountKind } from '../../compose/compose-keys.ts'
 import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
 import { ComposeError } from '../../compose/node.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
-import { folderVolume } from './volume-names.ts'
+import { fileVolume, folderVolume } from './volume-names.ts'
 
 export interface Project {
   readonly stack: string
@@ -57,7 +57,12 @@ export function mountedPaths(
   warn: (text: string) => void,
 ): readonly MountedPath[] {
   const chosen = new Map([...chosenMountKinds(model)].map(([name, kind]) => [pathOf(name, project), kind]))
-  const sources = sourcesOf(model, project, chosen)
+  const sources = sourcesOf(model, project, chosen).map(
+    (source): Source =>
+      source.found === 'nothing' && deployed.hasVolume(fileVolume(source.name))
+        ? { ...source, found: 'empty file' }
+        : source,
+  )
   for (const name of chosenMountKinds(model).keys()) {
     if (!sources.some(({ path }) => path === pathOf(name, project)))
       warn(`x-swarmctl.mounts: ignoring ${quote(name)}, because no service mounts it`)
@@ -72,7 +77,7 @@ export function mountedPaths(
     if (!isLocal) return { kind: 'node', reason: 'an absolute path' }
     const writableAt = writableTargets(source)
     const verdict = mountKind({ path, found, writableAt, isBuildContext: contexts.has(path), overlapsData })
-    const wasData = verdict.kind === 'files' && deployed.hasVolume(folderVolume(source.name))
+    const wasData = verdict.kind === 'files' && deployed.hasVolume(ownVolume(source))
     return wasData ? { kind: 'data', reason: 'its volume exists' } : verdict
   }
   const written = sources.filter((one) => writableTargets(one).length > 0 && verdictOf(one, false).kind === 'data')
@@ -93,8 +98,7 @@ function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<st
   )
   const sources = [...groupBy(binds, ({ mount }) => resolve(mount.source ?? ''))].map(([path, uses]): Source => {
     const written = uses.map(({ mount }) => mount.written ?? '').find((text) => !isAbsolute(text))
-    // `${PWD}/data` is a path of the project too. Every path would be one if the project lay in `/`.
-    const isOwn = project.root !== dirname(project.root) && isWithin(project.root, path)
+    const isOwn = isOfProject(project.root, path)
     const isLocal = isOwn || written !== undefined
     const name = isLocal ? nameOf(path, project, !isOwn && written?.startsWith('~') === true) : path
     const isRead = chosen.has(path) ? chosen.get(path) !== 'node' : isLocal
@@ -158,7 +162,7 @@ function checkSource(
       deployed.kindAt(service, target) === 'files'
     if (chosen === undefined ? uses.some(isNeeded) : chosen === 'files')
       throw new ComposeError(at, `${name} does not exist: create it, or remove its mount`)
-  } else if (isWithin(root, path) && !isWithin(realpathSync(root), realpathSync(path))) {
+  } else if (existsSync(path) && isWithin(root, path) && !isWithin(realpathSync(root), realpathSync(path))) {
     throw new ComposeError(
       at,
       `${name} is a link that leaves the project, to ${realpathSync(path)}: copy it into the project, or mount that path instead`,
@@ -192,15 +196,25 @@ function refuseChange({ name, uses }: Source, { kind, reason }: Verdict, deploye
  * @param data the names of all paths that are data
  */
 function volumeOf(
-  { path, name }: Source,
+  source: Source,
   data: ReadonlyMap<string, string>,
   project: Project,
   deployed: Deployed,
 ): NonNullable<MountedPath['volume']> {
-  const around = [{ name: folderVolume(name), folder: path }]
+  const { path, name } = source
+  const around = [{ name: ownVolume(source), folder: path }]
   for (let folder = dirname(path); folder !== dirname(folder); folder = dirname(folder))
     around.push({ name: folderVolume(data.get(folder) ?? nameOf(folder, project, name.startsWith('~'))), folder })
   return around.find((one) => deployed.hasVolume(one.name)) ?? around.findLast(({ folder }) => data.has(folder))!
+}
+
+function ownVolume({ name, found }: Source): string {
+  return found === 'file' || found === 'empty file' ? fileVolume(name) : folderVolume(name)
+}
+
+/** `${PWD}/data` is a path of the project too. Every path would be one if the project lay in `/`. */
+export function isOfProject(root: string, path: string): boolean {
+  return root !== dirname(root) && isWithin(root, path)
 }
 
 const isInside = (folder: string, path: string): boolean => path !== folder && path.startsWith(join(folder, sep))

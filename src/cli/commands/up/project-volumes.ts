@@ -1,10 +1,10 @@
 // Rewrites the mounts of a project: data becomes volumes of the stack, and files that travel leave the model.
 
-import { basename, relative } from 'node:path'
+import { basename, isAbsolute, relative, resolve } from 'node:path'
 import { VOLUME } from '../../../api/settings/volumes.ts'
 import { compact } from '../../compose/fields.ts'
 import type { ComposeModel, ServiceModel, VolumeModel, VolumeMountModel } from '../../compose/model.ts'
-import type { MountedPath } from './mounted-paths.ts'
+import { isOfProject, type MountedPath } from './mounted-paths.ts'
 import { anonymousVolume } from './volume-names.ts'
 
 /** Names the anonymous volumes, so that their data outlives a task, as it outlives a container that Compose creates again. */
@@ -16,17 +16,30 @@ export function withNamedVolumes(model: ComposeModel): ComposeModel {
   )
 }
 
+/** A volume that only binds a folder of the project is a mount of that folder. The nodes do not have it. */
+export function withBoundFolders(model: ComposeModel, root: string): ComposeModel {
+  return withMounts(model, (mount) => {
+    const { driver, driver_opts: options } = (mount.type === 'volume' && model.volumes.get(mount.source ?? '')) || {}
+    const device = options?.get('device')
+    if (!device || (driver || 'local') !== 'local' || !options?.get('o')?.split(',').includes('bind')) return mount
+    if (isAbsolute(device) && !isOfProject(root, resolve(device))) return mount
+    const { volume: { subpath = '', nocopy = false } = {} } = mount
+    return { ...mount, type: 'bind', source: resolve(root, device, subpath), written: device, volume: { nocopy } }
+  })
+}
+
 export function withMountedPaths(model: ComposeModel, paths: readonly MountedPath[]): ComposeModel {
   const pathOf = new Map(paths.flatMap((path) => path.uses.map(({ mount }) => [mount, path] as const)))
   return withMounts(model, (mount) => {
     const path = pathOf.get(mount)
-    if (!path || path.kind === 'node') return mount
+    if (!path) return mount
+    if (path.kind === 'node') return compact<VolumeMountModel>({ ...mount, volume: undefined })
     const { target, read_only, at } = mount
     // Compose shows an empty folder in place of a missing one.
     if (!path.volume)
       return path.found === 'nothing' ? compact<VolumeMountModel>({ type: 'tmpfs', target, read_only, at }) : undefined
     // A bind mount hides the image's files, so they must not be copied into the volume.
-    const volume = { nocopy: true, ...(subpathOf(path) !== '' && { subpath: subpathOf(path) }) }
+    const volume = { nocopy: mount.volume?.nocopy ?? true, ...(subpathOf(path) !== '' && { subpath: subpathOf(path) }) }
     return compact<VolumeMountModel>({ type: 'volume', source: path.volume.name, target, read_only, volume, at })
   })
 }
@@ -57,7 +70,7 @@ function withMounts(
   for (const [name, service] of model.services) {
     const mounts = (service.volumes ?? []).flatMap((mount) => {
       const next = change(mount, name)
-      if (next?.source && next !== mount && !volumes.has(next.source))
+      if (next?.source && next !== mount && next.type !== 'bind' && !volumes.has(next.source))
         volumes.set(next.source, { external: false, at: mount.at })
       return next ?? []
     })

@@ -10,6 +10,11 @@ export function folderVolume(name: string): string {
   return `dir-${dotted(name.replace(/^\.\//, ''))}`
 }
 
+/** Like `folderVolume`, for a single file. The name says so, because the next `up` may run where that file is missing. */
+export function fileVolume(name: string): string {
+  return folderVolume(name).replace(/^dir/, 'file')
+}
+
 /** The volume's name without the stack's. Each replica has its own, as each container has in Compose. */
 export function anonymousVolume(service: string, target: string): string {
   return `anon-${dotted([service, ...target.split('/').filter(Boolean)].join('/'))}.{{.Task.Slot}}`
