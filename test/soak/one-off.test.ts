@@ -25,6 +25,15 @@ const ECHO = `require('net').createServer({ allowHalfOpen: true }, (socket) => {
   socket.on('error', () => {}).on('data', (chunk) => all.push(chunk)).on('end', () => socket.end(Buffer.concat(all)))
 }).listen(7000, '127.0.0.1')`
 
+/** Writes until every buffer on the way to the reader is full, and exits with the number of bytes on its standard error. */
+const FLOOD = `let [bytes, refusals] = [0, 0]
+const write = () => {
+  try { for (;;) [bytes, refusals] = [bytes + fs.writeSync(process.stdout.fd, Buffer.alloc(65536)), 0] } catch {}
+  if (++refusals < 100) setTimeout(write, 10)
+  else console.error(String(bytes))
+}
+write()`
+
 const cluster = await freshCluster(t)
 await cluster.lab.loadImages('voting-app')
 const [near, other, laptop] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
@@ -138,6 +147,19 @@ t.test('piped input and output are complete, and a terminal has its size', async
   })
   child.stdin.end(BYTES)
   t.equal(digest(await buffer(child.stdout)), digest(BYTES))
+  const piped = await run(['sh', '-c', 'yes | "$@"', 'sh', ...SWARMCTL, 'run', '-i', 'shop_web', 'head', '-n1'], {
+    env: near.clientEnv('swarmd'),
+  })
+  t.same(piped, { code: 0, stdout: 'y\n', stderr: '' }, 'unread input does no harm')
+  const slow = spawn(process.execPath, [swarmctlProgram, 'run', 'shop_web', 'node', '-e', FLOOD], {
+    env: near.clientEnv('swarmd'),
+  })
+  slow.stdout.pause()
+  const hasExited = async (): Promise<boolean> =>
+    (await cluster.swarmctl(near, 'service', 'ls')).includes('1/1 completed')
+  await waitFor('the command has exited', hasExited, DEADLINE_MS)
+  const [output, written] = await Promise.all([buffer(slow.stdout), text(slow.stderr)])
+  t.equal(`${output.length}\n`, written, 'a reader that begins after the exit gets all')
   const steps = [
     { size: [31, 97] },
     { type: 'stty size\n', again: true, until: '31 97' },

@@ -94,6 +94,13 @@ function readBytes(client: Duplex, count: number): Promise<Buffer> {
   })
 }
 
+export const UPGRADED = 101
+
+/** Tells the client that its connection is a raw stream from now on. */
+export function acceptUpgrade(client: Duplex): void {
+  client.write(`HTTP/1.1 ${UPGRADED} UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n`)
+}
+
 /** Sends an error as an HTTP response on a connection without a ServerResponse, and closes the connection. */
 export function refuseRaw(client: Duplex, error: unknown): void {
   const status = httpStatus(error)

@@ -16,6 +16,7 @@ import type { StreamAccess } from '../../cluster-access.ts'
 import { ContainerPorts } from '../../engine/container-ports.ts'
 import type { AuthorizedRequest } from '../../http/authorized-request.ts'
 import { sendEmpty } from '../../http/call.ts'
+import { acceptUpgrade, UPGRADED } from '../../http/raw-request.ts'
 import { managerRoute, type Route, rawRoute } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
@@ -23,7 +24,6 @@ import { ClusterEngines, nameOf } from '../../view/cluster-engines.ts'
 import { containerPath, enterTask, upgradeAtNode } from '../../view/task-access.ts'
 
 const FORWARD = '/swarmd/services/{id}/forward'
-const UPGRADED = 'HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n'
 
 export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   const engines = new ClusterEngines(server.cluster, server.clock)
@@ -51,9 +51,9 @@ export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Rou
       { action: 'administer', object: 'container' },
       async (authorized, { client }) => {
         const socket = await ports.connect(authorized.id, portOf(authorized))
-        client.write(UPGRADED)
+        acceptUpgrade(client)
         void spliced(client, socket)
-        return 101
+        return UPGRADED
       },
     ),
   ]

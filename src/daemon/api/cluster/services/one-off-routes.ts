@@ -13,8 +13,10 @@ import { redactedText } from '../../../../manager/rbac/scoped-view.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
-import { decodeJson, parameter, sendAnswer, sendEmpty, sendJson } from '../../http/call.ts'
+import { attachContainer } from '../../engine/attach-container.ts'
+import { decodeJson, flagParameter, parameter, sendAnswer, sendEmpty, sendJson } from '../../http/call.ts'
 import { callerHeader } from '../../http/passed-headers.ts'
+import { UPGRADED } from '../../http/raw-request.ts'
 import { leaderRoute, managerRoute, type Route, rawRoute } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import { controlOf, type ServerContext } from '../../server-context.ts'
@@ -52,11 +54,25 @@ export function oneOffRoutes(server: ServerContext<StreamAccess>): readonly Rout
       const engine = engines.of(enterTask(authorized, task))
       authorized.trail.runs({ Cmd: task.spec.ContainerSpec?.Args })
       if (authorized.rights.role !== 'admin') await authorized.trail.commit()
-      const stdin = task.spec.ContainerSpec?.OpenStdin ? '&stdin=1' : ''
-      const url = `${containerPath(task)}/attach?stream=1&stdout=1&stderr=1${stdin}`
+      const stdin = task.spec.ContainerSpec?.OpenStdin ? '?stdin=1' : ''
+      const url = `/swarmd${containerPath(task)}/attach${stdin}`
       outputs.set(authorized.id, endsWithContainer(request.client, engine, task))
       return upgradeAtNode(authorized, request, engine, url)
     }),
+    rawRoute(
+      'POST',
+      '/swarmd/containers/{id}/attach',
+      { action: 'administer', object: 'container' },
+      async ({ id, target }, { client }) => {
+        await attachContainer(client, {
+          engine: server.engine,
+          clock: server.clock,
+          containerId: id,
+          hasInput: flagParameter(target, 'stdin'),
+        })
+        return UPGRADED
+      },
+    ),
     managerRoute('GET', '/swarmd/one-offs/{id}/output', unrecorded, async (call, { view }) => {
       const IsComplete = (await outputs.get(findOneOff(view, call.id).id)) ?? false
       sendJson(call, 200, { IsComplete } satisfies OneOffOutputJson)
