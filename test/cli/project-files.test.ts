@@ -10,10 +10,15 @@ import { decodePack } from '../../src/api/file-pack.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import { validateSecretSpec } from '../../src/api/object-checks.ts'
 import { packedMountsProblem } from '../../src/api/project-files.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { requireReadable, writeDataArchive } from '../../src/cli/commands/stack/data-archive.ts'
-import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
+import { type DesiredStack, wantedStack } from '../../src/cli/commands/stack/desired-stack.ts'
 import { withProjectFiles } from '../../src/cli/commands/stack/project-files.ts'
 import { readTar } from '../../src/lib/encoding/read-tar.ts'
+import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
+import { surplusObjects } from '../../src/manager/releases/clean-up.ts'
+import { Store } from '../../src/manager/store/store.ts'
+import { aSecret } from '../support/objects.ts'
 
 const STACK: DesiredStack = {
   networks: { own: [], external: [] },
@@ -64,6 +69,17 @@ t.test('the largest file fits into valid secrets, which its mounts share', async
   for (const secret of secrets) validateSecretSpec({ ...secret, Name: `${secret.Name}.9999` })
   t.same([secrets.length, services[0]?.Secrets.length], [33, 66])
   t.equal(packedMountsProblem({ Secrets: services[0]?.Secrets ?? [] }), undefined)
+})
+
+t.test('the secrets of a mount that is gone are cleaned up without --prune', async (t) => {
+  const { secrets } = packed(t.testdir({ conf: '' }), 'conf')
+  const own = aSecret('own', { spec: { Name: 'shop_password', Labels: { [STACK_LABEL]: 'shop' } } })
+  const store = new Store()
+  store.apply(1, 0, [[own, aSecret('pack', { spec: secrets[0]! })].map((object) => ({ kind: 'create', object }))])
+  const wanted = { ...wantedStack(STACK), Services: [] }
+  const plan = planStackDeployment(store, 'shop', wanted)
+  t.match(plan.Actions, { length: 1, 0: { ID: 'pack', Action: 'remove' } })
+  t.strictSame(surplusObjects(store, wanted, plan), ['pack'])
 })
 
 t.test('what cannot travel is refused with its name', async (t) => {

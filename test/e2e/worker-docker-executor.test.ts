@@ -1,6 +1,6 @@
 // DockerExecutor with a real engine: the conformance tests of all executors, and everything that only Docker shows.
 
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
@@ -364,12 +364,24 @@ t.test('project files keep their owners and modes, can be run, and are writable 
       File: { Name: `files:${part}/2:${access}:/${access}` },
     })),
   )
-  const script =
-    'stat -c "%n %u:%g %a" /ro /ro/run.sh; /rw/link; chown -R 5:5 /rw && touch /rw/new && echo writable; touch /ro/new 2>/dev/null || echo read-only'
   const secrets = [makeSecret('s1', pack.slice(0, 50)), makeSecret('s2', pack.slice(50))]
-  const output = await runToEnd(taskOf(shell(script, { Secrets })), { secrets })
-  t.equal(output, '/ro 1000:1001 750\n/ro/run.sh 1000:1001 700\nruns\nwritable\nread-only\n')
-  t.strictSame(readdirSync(join(engine.execRoot, 'task-files')), [])
+  const [spec, execRoot] = [shell('', { Secrets }), t.testdir()]
+  // The engine of this file has its own mounts and would not see the task's, so soak/project-files starts the containers.
+  const files = new TaskFiles(execRoot)
+  try {
+    const resolved = makeResolvedTask(taskOf(spec), { secrets })
+    const mounts = await files.write(resolved, spec, { rootUid: 100, rootGid: 100 })
+    t.match(mounts, [
+      { target: '/ro', isWritable: false },
+      { target: '/rw', isWritable: true },
+    ])
+    const output = execFileSync('sh', ['-c', 'stat -c "%n %u:%g %a" . run.sh; ./link'], { cwd: mounts[0]!.source })
+    t.equal(String(output), '. 1100:1101 750\nrun.sh 1100:1101 700\nruns\n')
+    await files.remove(resolved.task.id)
+    t.strictSame(readdirSync(join(execRoot, 'task-files')), [])
+  } finally {
+    await files.unmount()
+  }
 })
 
 t.test('a folder on a disk gets a file system in memory, which containers see as Docker’s', async (t) => {

@@ -4,7 +4,10 @@ import { createHash, randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { callApi } from '../../lab/engine-api.ts'
+import type { LabHost } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
+import { tarOf } from '../../src/lib/encoding/write-tar.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { shell, VolumeLab } from '../e2e/support/volume-lab.ts'
 
@@ -67,7 +70,8 @@ t.test('files travel with their modes, and follow updates, a rollback and a rebo
 
   compose(SMALL)
   save('site/level.conf', 'two\n')
-  await up('site')
+  await lab.swarmctl('user create dev --role deployer --stack site')
+  await cluster.swarmctl(n1, '--as', 'dev', ...project('site', 'up'))
   t.match(await inside('site_web', 'cat /etc/level.conf'), /^two/)
   await lab.swarmctl('stack rollback site')
   t.match(await inside('site_web', 'cat /etc/level.conf; wc -c < /large'), /^one-of-a-kind\s+15728640/)
@@ -93,7 +97,7 @@ t.test('a data folder fills its volume once, and an interrupted fill does not co
 
   for (const node of ['n1', 'n2']) await lab.swarmctl(`node update --availability pause ${node}`)
   save('shop/pgdata/huge', '')
-  truncateSync(join(root, 'shop/pgdata/huge'), 2 ** 40)
+  truncateSync(join(root, 'shop/pgdata/huge'), 2 ** 33)
   const kill = new AbortController()
   const killed = n1.swarmctl(project('shop', 'up'), { kill: kill.signal })
   const receiving = (): Promise<string> => shell(n3, `find ${n3.paths.engineData}/swarmd-volumes -name huge || true`)
@@ -104,15 +108,35 @@ t.test('a data folder fills its volume once, and an interrupted fill does not co
   t.equal(await lab.swarmctl('service ls -q'), '')
   rmSync(join(root, 'shop/pgdata/huge'))
 
+  await lab.swarmctl('user create ci --role deployer --stack shop')
+  // A deployer may not set `pull_policy: never`.
+  save('shop/ci.yaml', `services: { db: { image: busybox, volumes: [${mounts}] } }`)
+  const asDeployer = `--as ci up --dry-run --resolve-image never -f ${join(root, 'shop/ci.yaml')}`
+  t.match(await lab.refusal(asDeployer), 'only an admin may fill the volume')
   t.match(await up('shop'), /Filling volume shop_\S*pgdata\S* on n3/)
   for (const node of ['n1', 'n2']) await lab.swarmctl(`node update --availability active ${node}`)
   const look = 'stat -c "%u:%g %a" /data /data/rows /uploads; echo second >> /data/rows'
   t.same((await inside('shop_db', look)).trim().split('\n'), ['1000:1001 700', '1000:1001 600', '1000:1001 755'])
 
   save('shop/pgdata/rows', 'outdated\n')
+  t.notMatch(await cluster.swarmctl(n1, '--as', 'ci', ...project('shop', 'up')), 'Filling')
   save('shop/uploads/late', '')
   t.notMatch(await up('shop'), 'Filling')
   await cluster.swarmctl(n1, ...project('shop', 'down'))
+  const { Name } = await lab.volume(/pgdata/)
+  await lab.until(
+    'the task has ended',
+    async () => (await cluster.docker(n3, 'ps', '-q', '--filter=name=shop_db')) === '',
+  )
+  save('late.tar', tarOf([{ name: 'rows', data: Buffer.from('late') }], 0))
+  const fill = (host: LabHost, path: string) =>
+    callApi(host.paths.swarmdSocket, { method: 'PUT', path, tarFile: join(root, 'late.tar') })
+  t.match(await fill(n1, `/swarmd/volumes/n2%2F${Name}/fill`), { status: 409, body: /exists already/ })
+  const options = encodeURIComponent('{"IsFill":true}')
+  t.match(await fill(n3, `/swarmd/node-volumes/${Name}/archive?options=${options}`), {
+    status: 409,
+    body: /has data already/,
+  })
   t.notMatch(await up('shop'), 'Filling')
   t.match(await inside('shop_db', 'ls /uploads; cat /data/rows'), /^first\nsecond\s*$/)
 
