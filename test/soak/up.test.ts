@@ -122,3 +122,17 @@ t.test('data outlives an update, a drain, down and up, and files follow the proj
   await swarmctl('up')
   t.same(await pages(), expected)
 })
+
+t.test('up builds an image, and a dry run knows the built one', LONG, async (t) => {
+  write('built/Dockerfile', 'FROM busybox\nCOPY text /www/text\nCMD ["httpd", "-f", "-h", "/www"]\n')
+  write('built/text', 'built')
+  write(
+    'built/compose.yaml',
+    'services: {app: {build: ., init: true, ports: ["8082:80"], deploy: {update_config: {monitor: 1s}}}}',
+  )
+  const up = (...flags: readonly string[]): Promise<string> => swarmctl('up', '-f', 'built/compose.yaml', ...flags)
+  await up()
+  t.equal((await get('text', 8082)).stdout, 'built')
+  t.match(await up('--dry-run'), /nothing to do/)
+  t.match(await up(), /is unchanged since release 1\n/)
+})
