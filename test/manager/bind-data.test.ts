@@ -145,12 +145,13 @@ t.test('a writer leaves a node that stays down', async (t) => {
 })
 
 t.test('the rollback of an update that has moved a writer returns to the data', async (t) => {
-  const c = await start(spec([BIND]), LOCAL)
+  const c = await start(spec([BIND]), ['missing', 'missing', 'local'])
   await places(c)
-  await constrain(c, ['node.id==n3'], 'crash')
+  for (const id of ['n1', 'n2']) await report(c, id, 'local')
+  await constrain(c, ['node.id==n2'], 'crash')
   await c.untilUpdate('db', 'paused')
   await c.rollBack('db')
-  t.equal(await places(c), 'n1')
+  t.equal(await places(c), 'n3')
   t.same(leftBehind(c), [])
 })
 
