@@ -17,7 +17,7 @@ const FIXED_SEEDS = variants([4, 119, 134])
 const NEW_SEEDS = 2
 const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
 const RBAC_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
-const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 2)
+const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 4)
 
 function report(result: ClusterSimulationResult): string {
   const { failure, lastEvents } = result
