@@ -29,8 +29,7 @@ export const POD_SCENARIOS = {
     await stage.updateTo(APP, settings.program)
     await stage.succeeds(APP)
 
-    const { machine, task } = client.answering(VPN)[0]!
-    await stage.withFault(machine, 'loses the programs of the owner', async () => {
+    await stage.withFault(client.answering(VPN)[0]!.machine, 'loses the programs of the owner', async () => {
       await stage.crash(VPN)
       await stage.expect(PROPERTY, 'the joiners stop', 11_000, () =>
         client.running().every((run) => !isStranded(stage, run)),
@@ -38,6 +37,21 @@ export const POD_SCENARIOS = {
       await isWholeAgain(stage, 'a crash of the owner')
     })
 
+    // The managers miss the short loss of power, and replace the tasks during the long one.
+    for (const awayMs of [2_000, 40_000]) {
+      // Three ends within a minute of each other would look like a crash loop.
+      await stage.cluster.advance(60_000)
+      const worker = client.answering(VPN).find((run) => !run.machine.manager)?.machine
+      if (!worker) continue
+      await stage.withFault(worker, `loses its power for ${awayMs} ms`, async () => {
+        worker.powerOff()
+        await stage.cluster.advance(awayMs)
+        worker.powerOn()
+        await isWholeAgain(stage, 'a reboot')
+      })
+    }
+
+    const { machine, task } = client.answering(VPN)[0]!
     await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'drain' })
     const hasLeft = (): boolean => client.running().every((run) => run.machine !== machine)
     await stage.expect('a good change succeeds', 'the pod has moved', TIMEOUT_MS, hasLeft)

@@ -60,6 +60,10 @@ export function whyService(
       .filter((task) => ['volume', 'volume-move'].includes(taskWait(task, nowMs)?.For ?? ''))
       .map(({ status }) => status.error)
       .slice(0, MAX_LINES),
+    ...waiting
+      .filter((task) => taskWait(task, nowMs)?.For === 'services')
+      .slice(0, 1)
+      .map(({ status }) => status.error),
     ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),
