@@ -1,7 +1,7 @@
 // The cluster's view: containers of all nodes through the docker client and swarmctl, at any manager.
 
-import { randomBytes } from 'node:crypto'
 import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -177,7 +177,9 @@ t.test('swarmctl exec finds a task by service and slot, and returns the commandâ
 t.test('run passes input and the exit code, and port-forward reaches a task', async (t) => {
   const ran = await follower.swarmctl(['run', '-i', 'seen-one', 'sh', '-c', 'cat; exit 3'], { input: 'text' })
   t.same(ran, { code: 3, stdout: 'text', stderr: '' })
-  const forward = spawn(process.execPath, [swarmctlProgram, 'port-forward', 'seen-one', '0:8080'], { env: follower.clientEnv('swarmd') })
+  const forward = spawn(process.execPath, [swarmctlProgram, 'port-forward', 'seen-one', '0:8080'], {
+    env: follower.clientEnv('swarmd'),
+  })
   t.teardown(() => void forward.kill())
   const [line] = (await once(forward.stdout, 'data')) as [Buffer]
   t.equal((await fetch(`http://${/127\S+/.exec(line.toString())?.[0]}/`)).status, 200)

@@ -239,7 +239,10 @@ export class ApiServer {
 
   /** Passes on a request that takes over its connection (attach, exec), and returns the status of the response. */
   async #directRaw(authorized: AuthorizedRequest, request: RawRequest): Promise<number> {
-    if (authorized.route?.place === 'raw') return authorized.route.handle(authorized, request)
+    if (authorized.route?.place === 'raw') {
+      if (headerOf(request, 'upgrade') === undefined) throw upgradeRequired()
+      return authorized.route.handle(authorized, request)
+    }
     if (isOwnPath(authorized.target.path)) throw pageNotFound()
     const version = acceptedMinor(authorized.target.minor, (await this.#engine.knownLimits()).newestMinor)
     this.#brokenExecs.watch(authorized, request.client)
@@ -317,11 +320,15 @@ export class ApiServer {
       case 'manager':
         return this.#places.onManager(call, (state) => route.handle(call, state))
       case 'raw':
-        throw refusal('this request needs the headers "Connection: Upgrade" and "Upgrade: tcp"')
+        throw upgradeRequired()
       case 'leader':
         return this.#places.onLeader(call, (state) => route.handle(call, state))
     }
   }
+}
+
+function upgradeRequired(): CodedError {
+  return refusal('this request needs the headers "Connection: Upgrade" and "Upgrade: tcp"')
 }
 
 function pageNotFound(): CodedError {
