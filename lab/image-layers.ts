@@ -8,7 +8,7 @@ import { projectRoot } from './layout.ts'
 import { machineNode } from './product-node.ts'
 import { must } from './run.ts'
 
-export type LayerName = 'busybox' | 'node' | 'hello' | 'voting' | 'redis' | 'postgres' | 'caddy' | 'echo'
+export type LayerName = 'busybox' | 'node' | 'hello' | 'voting' | 'redis' | 'postgres' | 'caddy' | 'echo' | 'nginx'
 
 /** A file in an image: a copy, a text, a symbolic link or a folder. `path` has no leading slash. */
 export type Entry =
@@ -24,6 +24,12 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
   hello: async () => [copy('srv/hello.cjs', ownFile('hello.cjs'), 0o644), copy('bin/healthy', ownFile('healthy'))],
   caddy: async () => programs([{ path: 'usr/local/bin/caddy', from: findServer('caddy') }]),
   echo: async () => [copy('srv/echo.cjs', ownFile('echo.cjs'), 0o644)],
+  nginx: async () => [
+    ...(await programs([{ path: 'usr/local/bin/nginx', from: findServer('nginx') }])),
+    copy('etc/nginx/nginx.conf', ownFile('nginx.conf'), 0o644),
+    folder('var/lib/nginx', 0o755),
+    folder('run', 0o755),
+  ],
   voting: async () => {
     const source = join(projectRoot, 'compose-examples/voting-app/src')
     const files = readdirSync(source).toSorted()

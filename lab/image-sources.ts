@@ -25,9 +25,9 @@ export async function findBusybox(): Promise<string> {
 }
 
 /** A server that scripts/deps.sh has fetched, or else the installed one. `CADDY=FILE` tries another version of Caddy. */
-export function findServer(name: 'caddy' | 'docker-registry' | 'pebble'): string {
+export function findServer(name: 'caddy' | 'docker-registry' | 'nginx' | 'pebble'): string {
   const file = process.env[name.toUpperCase().replace('-', '_')] ?? fromConda(name) ?? fromDebian(name)
-  if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh --tests"`)
+  if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh ${name === 'nginx' ? '--soak' : '--tests'}"`)
   return file
 }
 
@@ -37,7 +37,8 @@ export function fromConda(name: string): string | undefined {
 }
 
 export function fromDebian(name: string): string | undefined {
-  const folders = [join(projectRoot, '.build/tools', name, 'usr/bin'), ...(process.env.PATH ?? '').split(':')]
+  const own = ['usr/bin', 'usr/sbin'].map((folder) => join(projectRoot, '.build/tools', name, folder))
+  const folders = [...own, ...(process.env.PATH ?? '').split(':')]
   return folders.map((folder) => join(folder, name)).find(existsSync)
 }
 

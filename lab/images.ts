@@ -13,6 +13,8 @@
  * - `redis:alpine`, `postgres:15-alpine`: the real programs, with entry points like those of the official images.
  *
  * The set `https`: `caddy:lab` with this machine's Caddy, and `echo:1`, which describes each request.
+ *
+ * The set `compose`: `busybox`, `postgres:15-alpine`, and `nginx:alpine` with Debian's nginx.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -33,7 +35,7 @@ import { type Entry, type LayerName, layers } from './image-layers.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
-export type ImageSet = 'base' | 'voting-app' | 'https'
+export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose'
 
 interface Image {
   readonly tags: readonly string[]
@@ -54,8 +56,10 @@ const versionEnv = (version: string): readonly string[] => [
   ...(version === 'broken' ? ['UNHEALTHY=1'] : []),
 ]
 
+const BUSYBOX: Image = { tags: ['busybox:latest', 'alpine:latest'], layers: ['busybox'], command: ['pause'] }
+
 const BASE: readonly Image[] = [
-  { tags: ['busybox:latest', 'alpine:latest'], layers: ['busybox'], command: ['pause'] },
+  BUSYBOX,
   ...VERSIONS.map(
     (version): Image => ({
       tags: [`hello:${version}`],
@@ -66,6 +70,17 @@ const BASE: readonly Image[] = [
     }),
   ),
 ]
+
+const POSTGRES: Image = {
+  tags: ['postgres:15-alpine'],
+  layers: ['busybox', 'postgres'],
+  entrypoint: ['docker-entrypoint.sh'],
+  command: ['postgres'],
+  env: ['PGDATA=/var/lib/postgresql/data'],
+  port: 5432,
+  volume: '/var/lib/postgresql/data',
+  stopSignal: 'SIGINT', // stops postgres without waiting for its clients
+}
 
 const VOTING_APP: readonly Image[] = [
   ...['vote', 'result', 'worker'].flatMap((program) =>
@@ -90,16 +105,7 @@ const VOTING_APP: readonly Image[] = [
     folder: '/data',
     volume: '/data',
   },
-  {
-    tags: ['postgres:15-alpine'],
-    layers: ['busybox', 'postgres'],
-    entrypoint: ['docker-entrypoint.sh'],
-    command: ['postgres'],
-    env: ['PGDATA=/var/lib/postgresql/data'],
-    port: 5432,
-    volume: '/var/lib/postgresql/data',
-    stopSignal: 'SIGINT', // stops postgres without waiting for its clients
-  },
+  POSTGRES,
 ]
 
 const HTTPS: readonly Image[] = [
@@ -108,10 +114,19 @@ const HTTPS: readonly Image[] = [
   { tags: ['echo:1'], layers: ['busybox', 'node', 'echo'], command: ['node', '/srv/echo.cjs'], port: 8080 },
 ]
 
+const NGINX: Image = {
+  tags: ['nginx:alpine'],
+  layers: ['busybox', 'nginx'],
+  command: ['nginx', '-g', 'daemon off;'],
+  port: 80,
+  stopSignal: 'SIGQUIT',
+}
+
 const SETS: Readonly<Record<ImageSet, readonly Image[]>> = {
   base: BASE,
   'voting-app': [...BASE, ...VOTING_APP],
   https: HTTPS,
+  compose: [BUSYBOX, POSTGRES, NGINX],
 }
 
 export const isImageSet = (word: string): word is ImageSet => word in SETS

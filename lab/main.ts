@@ -26,7 +26,7 @@ usage: node build/lab/main.js COMMAND [options]
   pause | resume HOST [swarmd|engine]  SIGSTOP, SIGCONT
   cut HOST [HOST]          pull a host's cable, or part two hosts (--one-way: only first to second)
   heal [HOST [HOST]]       undo a cut; without a host, all of them
-  images [SET]             build images and load them into every engine: base, or voting-app
+  images [SET]             build images and load them into every engine: base, voting-app, https or compose
 
 options, before or after the command, but before HOST where arguments follow it:
   --name NAME              names the lab; default "${DEFAULT_LAB_NAME}"
@@ -233,7 +233,7 @@ function interactive(argv: readonly string[], env?: NodeJS.ProcessEnv): Promise<
 }
 
 async function images(lab: Lab, set: string): Promise<number> {
-  if (!isImageSet(set)) throw new Error(`"${set}" is not a set of images: base or voting-app`)
+  if (!isImageSet(set)) throw new Error(`"${set}" is not a set of images: base, voting-app, https or compose`)
   await lab.loadImages(set)
   say(tagsOf(set).join('\n'))
   return 0

@@ -17,7 +17,7 @@ tools=.build/tools/bin
 servers=.build/tools/servers
 # sshd: only unpacked, for the same reason
 openssh=.build/tools/openssh
-# servers that need only libc, each unpacked into .build/tools/PROGRAM: pairs of a program and its package
+# servers that need only the libraries of every Debian, each unpacked into .build/tools/PROGRAM: pairs of a program and its package
 plain_servers=()
 # programs from conda-forge, each in a folder of its own, and their names with versions
 conda=.build/tools/conda
@@ -87,7 +87,7 @@ unpack_busybox=
 unpack_openssh=
 # test/programs.test.ts compares these with what is started
 need() { have "$1" || packages+=("$2"); }
-need_unpacked() { [ -x ".build/tools/$1/usr/bin/$1" ] || plain_servers+=("$1:$2"); }
+need_unpacked() { compgen -G ".build/tools/$1/usr/*bin/$1" >/dev/null || plain_servers+=("$1:$2"); }
 from_conda() { compgen -G "$conda/$1/conda-meta/$1-$2-*.json" >/dev/null || conda_programs+=("$1:$2:$3"); }
 
 package_programs() {
@@ -134,6 +134,8 @@ lab_programs() {
     from_conda ntfy 2.21.0 "the test of notifications with a real ntfy server is skipped"
     have prometheus-alertmanager || need_unpacked prometheus-alertmanager prometheus-alertmanager
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
+    from_conda docker-compose 5.5.1 "the comparison with Docker Compose is skipped"
+    have nginx || need_unpacked nginx nginx
   fi
   if [ "${1-}" = --bench ]; then
     need dnsperf dnsperf
