@@ -160,6 +160,7 @@ t.test('piped input and output are complete, and a terminal has its size', async
   await waitFor('the command has exited', hasExited, DEADLINE_MS)
   const [output, written] = await Promise.all([buffer(slow.stdout), text(slow.stderr)])
   t.equal(`${output.length}\n`, written, 'a reader that begins after the exit gets all')
+  t.ok(output.length > 2 * 1024 * 1024, `${output.length} bytes have filled the buffers`)
   const steps = [
     { size: [31, 97] },
     { type: 'stty size\n', again: true, until: '31 97' },
