@@ -148,7 +148,7 @@ async function help(words: readonly string[], streams: Streams): Promise<void> {
  * shows how to run it with `docker`.
  */
 const ENGINE_COMMANDS = new Set(
-  'attach build builder buildx commit container context cp diff events export history images import inspect kill load login logout manifest pause plugin port pull push rename restart rmi run save search start stats stop system tag top trust unpause volume wait'.split(
+  'attach build builder buildx commit container context cp diff events export history images import inspect kill load login logout manifest pause plugin port pull push rename restart rmi save search start stats stop system tag top trust unpause volume wait'.split(
     ' ',
   ),
 )

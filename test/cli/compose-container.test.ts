@@ -190,7 +190,8 @@ t.test('a network of the stack has all settings of the file', async (t) => {
 })
 
 const REFUSED: Readonly<Record<string, RegExp>> = {
-  'network_mode: service:db': /^a\.yml:4:5: service web: network_mode: "service:db" cannot be: .*different nodes$/,
+  'network_mode: service:db':
+    /^a\.yml:4:5: service web: network_mode: "service:db" cannot be: .*different nodes, unless you deploy with `swarmctl up`$/,
   'network_mode: mynet': /must be host, none or bridge; name networks under `networks`$/,
   'network_mode: host\n    networks: [n]': /network_mode and networks cannot be used together$/,
   'ipc: service:db': /ipc: "service:db" cannot be: tasks of services may run on different nodes$/,

@@ -96,11 +96,11 @@ t.test('a mistyped word gets a suggestion', async (t) => {
 })
 
 t.test('a command of the engine, or a command without its group, gets the right command line', async (t) => {
-  const engine = await swarmctl(['run', '-it', 'busybox'])
+  const engine = await swarmctl(['pull', '-q', 'busybox'])
   t.equal(engine.code, 1)
   t.match(
     engine.stderr,
-    /^swarmctl: unknown command: swarmctl run\n\nThis is a command of the Docker Engine\. Run it through swarmd:\n\tdocker -H unix:\/\/\/run\/swarmd\/swarmd\.sock run -it busybox\n/,
+    /^swarmctl: unknown command: swarmctl pull\n\nThis is a command of the Docker Engine\. Run it through swarmd:\n\tdocker -H unix:\/\/\/run\/swarmd\/swarmd\.sock pull -q busybox\n/,
   )
   t.match((await swarmctl(['cp', 'a:/b', '.'])).stderr, /For containers on all nodes, use unix:\S+\/cluster\.sock\./)
   t.match((await swarmctl(['deploy'])).stderr, /Did you mean this\?\n\tstack deploy\n/)

@@ -94,10 +94,13 @@ const WITHOUT_REQUEST = [
 const OPERANDS: Readonly<Record<string, string>> = {
   'config create': 'x -',
   'context export': 'x -',
+  down: '-p x',
   exec: 'x true',
   'network prune': '-f',
   'node update': '--availability drain x',
   'notify create': '--type slack x',
+  'port-forward': 'x 80',
+  run: 'x true',
   'secret create': 'x -',
   'service scale': 'x=1',
   'stack deploy': `-c ${stackFile} x`,
@@ -108,6 +111,7 @@ const OPERANDS: Readonly<Record<string, string>> = {
   'swarm import': `--passphrase-file ${stackFile} -o -`,
   'swarm join-token': 'worker',
   'swarm update': '--task-history-limit 1',
+  up: `-f ${stackFile} -p x`,
   'user create': '--role viewer x',
   'user update': '--role viewer x',
   'volume move': 'x y',
@@ -122,7 +126,8 @@ t.test('every command ends within three minutes if the daemon is frozen', async 
     for (const command of await load()) commands.push({ path: `${name} ${command.name}`, command })
   for (const { path, command } of commands.filter(({ path }) => !WITHOUT_REQUEST.includes(path))) {
     const line = `${path} ${OPERANDS[path] ?? 'x '.repeat(command.operands.min)}`.trim()
-    t.match(await swarmctl(line, { frozenAtMs: 0 }), { code: 1, minutes: 2, stderr: FROZEN }, path)
+    const code = path === 'run' ? 125 : 1
+    t.match(await swarmctl(line, { frozenAtMs: 0 }), { code, minutes: 2, stderr: FROZEN }, path)
   }
 })
 

@@ -17,7 +17,7 @@ const NOT_RUN = 125
 const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const
 const POLL_MS = 100
 /** How long the command waits for a node, and for the exit code after the output has ended. */
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 const REMOVAL_MS = 5_000
 
 interface Run extends Attachment {
@@ -79,14 +79,14 @@ async function runToEnd(run: Run): Promise<void> {
       'the connection was lost: the command is stopped, and its input or output may be incomplete',
       NOT_RUN,
     )
-  const end = await awaitState(run, ({ State }) => State === 'exited' || State === 'failed', PATIENCE_MS)
+  const end = await awaitState(run, ({ State }) => State === 'exited' || State === 'failed', TIMEOUT_MS)
   if (!end)
     throw new CliError('the command has ended, but its exit code has not arrived: see `swarmctl status`', NOT_RUN)
   throwUnlessSuccess(end)
 }
 
 async function hasWholeOutput({ client, context, path, signal }: Run): Promise<boolean> {
-  const output = await withinTime(context.clock, PATIENCE_MS, signal, (limited) =>
+  const output = await withinTime(context.clock, TIMEOUT_MS, signal, (limited) =>
     poll(context.clock, { everyMs: POLL_MS, signal: limited }, () =>
       client.json<OneOffOutputJson>('GET', `${path}/output`, { signal: limited }).catch(throwIfRefused),
     ),
@@ -101,8 +101,8 @@ async function awaitContainer(run: Run): Promise<void> {
     reason = Reason
     return State !== 'waiting'
   }
-  if (!(await awaitState(run, hasNode, PATIENCE_MS)))
-    throw new CliError(`the command got no node within ${PATIENCE_MS / 1000} seconds: ${reason}`, NOT_RUN)
+  if (!(await awaitState(run, hasNode, TIMEOUT_MS)))
+    throw new CliError(`the command got no node within ${TIMEOUT_MS / 1000} seconds: ${reason}`, NOT_RUN)
   const prepared = await awaitState(run, ({ State }) => State !== 'preparing')
   if (prepared) throwUnlessSuccess(prepared)
 }
@@ -110,7 +110,7 @@ async function awaitContainer(run: Run): Promise<void> {
 async function start(run: Run, connection: Duplex): Promise<void> {
   const { client, context, path, signal } = run
   // The request can be repeated without harm, as it must be after an election.
-  const isStarted = await poll(context.clock, { everyMs: POLL_MS, withinMs: PATIENCE_MS, signal }, () =>
+  const isStarted = await poll(context.clock, { everyMs: POLL_MS, withinMs: TIMEOUT_MS, signal }, () =>
     client.text('POST', `${path}/start`, { signal }).then(() => true, throwIfRefused),
   )
   if (!isStarted)

@@ -1,5 +1,5 @@
 name: everything
-x-swarmctl: {rollback_on_failure: false, keep_scale: true}
+x-swarmctl: {rollback_on_failure: false, keep_scale: true, mounts: {./data: data}}
 services:
   app:
     image: a
