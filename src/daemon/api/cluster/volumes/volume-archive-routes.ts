@@ -120,7 +120,7 @@ function fillPlace(view: StoreView, input: string, labelsJson: string): Place {
   if (view.volumesNamed(checkedName(name)).length > 0)
     throw new CodedError('CONFLICT', `the volume ${name} exists already, and stays as it is: repeat the command`)
   // An older node would ignore `IsFill`, and replace data.
-  if ((node.olderLevel ?? LEVELS.projectFiles) < LEVELS.releaseObjects)
+  if ((node.olderLevel ?? LEVELS.projectFiles) < LEVELS.projectFiles)
     throw new CodedError('CONFLICT', `the swarmd of node ${nodeName(view, node.id)} is too old for this`)
   return { nodeId: node.id, name, options: { Labels: decodeBody(labels, labelsJson || '{}'), IsFill: true } }
 }
