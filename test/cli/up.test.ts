@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'nod
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { packedMounts } from '../../src/api/project-files.ts'
+import { expandText } from '../../src/api/task-template.ts'
 import { deployedProject } from '../../src/cli/commands/up/deployed-project.ts'
 import { loadProject } from '../../src/cli/commands/up/load-project.ts'
 import { mountsText } from '../../src/cli/commands/up/mounts-text.ts'
@@ -89,6 +90,20 @@ secrets: {unused: {file: ./missing}}`,
   t.match(await up(), { exitCode: 1, stderr: /missing/ }, 'COMPOSE_PROFILES applies without the flag')
   t.match(await run('down'), { exitCode: 0 })
   t.same(names(), [])
+})
+
+t.test("a program's template in a variable stays text", async (t) => {
+  const text = '{{range .}}{{{ user }}} {{- "a" }} {{.Task.Slot}} {{'
+  const { up, container } = await project(t, {
+    'compose.yaml': `services: {web: {image: nginx, environment: {A: '${text}'}}}`,
+  })
+  t.match(await up(), { exitCode: 0, stderr: '' })
+  const context = {
+    service: { id: 's', name: 'web', labels: {} },
+    node: { id: 'n', hostname: 'n1', platform: {} },
+    task: { id: 't', name: 'web.1', slot: '1' },
+  }
+  t.equal(expandText(container('myshop_web').Env![0]!, context), `A=${text}`)
 })
 
 t.test('the name is that of the flag, the variable, the key or the folder', async (t) => {

@@ -1,4 +1,4 @@
-// Applies Compose's defaults for restarts, builds, secrets and configs where they differ from those of a stack.
+// Applies Compose's defaults for restarts, variables, builds, secrets and configs where they differ from those of a stack.
 
 import type { ComposeModel, FileObjectModel, ServiceModel } from '../../compose/model.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
@@ -13,7 +13,7 @@ export function withProjectDefaults(stack: string, model: ComposeModel): Compose
   const services = [...model.services].map(([key, service]): [string, ServiceModel] => {
     // On one host, a service can run the image that another service builds.
     const build = service.build ?? builders.get(withDefaultTag(service.image ?? ''))
-    return [key, withRestart(build ? { ...service, build } : service)]
+    return [key, withLiteralVariables(withRestart(build ? { ...service, build } : service))]
   })
   const secrets = all.flatMap(({ secrets = [], build }) => [...secrets, ...(build?.secrets ?? [])])
   const configs = all.flatMap(({ configs = [], credential_spec }) => [...configs, { source: credential_spec?.config }])
@@ -33,6 +33,17 @@ function withRestart(service: ServiceModel): ServiceModel {
   const { restart = '', deploy } = service
   if (deploy?.restart_policy || !['', 'no', 'false'].includes(restart)) return service
   return { ...service, deploy: { ...deploy, restart_policy: { condition: restart === '' ? 'on-failure' : 'none' } } }
+}
+
+/** The cluster expands `{{…}}` in a variable. In a project, such a template is meant for the program, so it must arrive as text. */
+function withLiteralVariables(service: ServiceModel): ServiceModel {
+  const escaped = <T extends Pick<ServiceModel, 'environment'>>(owner: T): T => {
+    const variables = [...(owner.environment ?? [])].map(
+      ([name, value]) => [name, value && value.replaceAll('{{', '{{"{{"}}')] as const,
+    )
+    return { ...owner, environment: new Map(variables) }
+  }
+  return { ...escaped(service), ...(service.pre_start && { pre_start: service.pre_start.map(escaped) }) }
 }
 
 /** Compose reads only the secrets and configs that a service uses; the files of an inactive profile may be missing. */

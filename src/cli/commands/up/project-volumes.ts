@@ -36,8 +36,8 @@ export function withMountedPaths(model: ComposeModel, paths: readonly MountedPat
     if (path.kind === 'node') return compact<VolumeMountModel>({ ...mount, volume: undefined })
     const { target, read_only, at } = mount
     // Compose shows an empty folder in place of a missing one.
-    if (!path.volume)
-      return path.found === 'nothing' ? compact<VolumeMountModel>({ type: 'tmpfs', target, read_only, at }) : undefined
+    const empty = compact<VolumeMountModel>({ type: 'tmpfs', target, read_only, tmpfs: { mode: 0o755 }, at })
+    if (!path.volume) return path.found === 'nothing' ? empty : undefined
     // A bind mount hides the image's files, so they must not be copied into the volume.
     const volume = { nocopy: mount.volume?.nocopy ?? true, ...(subpathOf(path) !== '' && { subpath: subpathOf(path) }) }
     return compact<VolumeMountModel>({ type: 'volume', source: path.volume.name, target, read_only, volume, at })
