@@ -128,7 +128,7 @@ function orphanWarnings(stack: string, { services }: ComposeModel, current: read
   const names = current.map(({ Name = '' }) => Name).filter((name) => !wanted.has(name) && !isStandInName(name))
   if (names.length === 0) return []
   return [
-    `These services are not selected in the project, and keep running. To remove them: ${PROGRAM} service rm ${names.sort().join(' ')}`,
+    `These services are not selected in the project, and keep running: choose their profile with --profile, or remove them with ${PROGRAM} service rm ${names.sort().join(' ')}`,
   ]
 }
 
