@@ -29,6 +29,16 @@ export function isSystemPath(path: string): boolean {
   return SYSTEM_PATH.test(posix.normalize(path))
 }
 
+/** Whether `path` is `directory` or lies in it. Both are paths of `bindSources`. */
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(`${directory}/`)
+}
+
+/** Whether mounts of these two paths have files in common. */
+export function overlaps(one: string, other: string): boolean {
+  return isWithin(one, other) || isWithin(other, one)
+}
+
 /** The sources of the slot's bind mounts, and the devices of its volumes with `o: bind`. A path may appear more than once. */
 export function bindSources(slot: SlotSpec): readonly BindSource[] {
   return (slot.spec.ContainerSpec?.Mounts ?? []).flatMap((mount) => {
@@ -58,5 +68,5 @@ function isOfSwarmd(mount: MountSpec): boolean {
 function pathOf({ Type, VolumeOptions }: MountSpec, expandedSource: string): string {
   const { Name, Options: { device = '' } = {} } = VolumeOptions?.DriverConfig ?? {}
   const isDevice = (Name || 'local') === 'local' && !device.includes('{{')
-  return (Type === 'bind' ? expandedSource : isDevice ? device : '').replace(/(?<=[^/])\/$/, '')
+  return posix.normalize(Type === 'bind' ? expandedSource : isDevice ? device : '').replace(/(?<=[^/])\/$/, '')
 }

@@ -4,17 +4,22 @@ import t from 'tap'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { BindSourceState, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
+import { createOneOff, oneOffJson } from '../../src/manager/control/services/one-offs.ts'
+import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
+import { tasksMounting } from '../../src/manager/volumes/volume-users.ts'
 import { SmallCluster } from './support/small-cluster.ts'
-import { keep, places, spec, waitText } from './support/volume-cluster.ts'
+import { keep, places, random, record, spec, waitText } from './support/volume-cluster.ts'
 
 const BIND: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
 const LOCAL = ['local', 'local', 'local'] as const
 
 function report(c: SmallCluster, nodeId: string, state: BindSourceState | 'nothing', path = '/srv/db'): Promise<void> {
-  const BindSources = state === 'nothing' ? {} : { [path]: state }
-  return c.changeNode(nodeId, ({ description }) => ({ description: { ...description, BindSources } }))
+  const states = state === 'nothing' ? {} : { [path]: state }
+  return c.changeNode(nodeId, ({ description }) => ({
+    description: { ...description, BindSources: { ...description.BindSources, ...states } },
+  }))
 }
 
 /** @param states what n1, n2 and n3 report; `old`: the worker cannot tell */
@@ -132,6 +137,7 @@ t.test('a writer that has to leave says where its data is, and can go back', asy
     leftBehind(c).map(({ Summary }) => Summary),
     ['db has left its data in /srv/db on node n2'],
   )
+  t.match(leftBehind(c)[0]?.Command, /--constraint-rm '?node.id==n1'? --constraint-add '?node.id==n2'? db$/)
 })
 
 t.test('a writer leaves a node that stays down', async (t) => {
@@ -164,4 +170,128 @@ t.test('a scale down keeps the replica with the oldest data', async (t) => {
   await c.scale('db', 1)
   await places(c)
   t.match(c.running('db'), [{ slot: 1, nodeId: 'n3' }])
+})
+
+const READ: MountSpec = { ...BIND, ReadOnly: true }
+
+/** Starts `db` on n3. All nodes then have the directory, its parent and a subdirectory. */
+async function startOnLast(): Promise<SmallCluster> {
+  const c = await start(spec([BIND]), ['missing', 'missing', 'local'])
+  await places(c)
+  for (const id of ['n1', 'n2', 'n3'])
+    for (const path of ['/srv', '/srv/db', '/srv/db/sub']) await report(c, id, 'local', path)
+  await c.create('busy', {
+    ...spec([], 2),
+    TaskTemplate: { ContainerSpec: { Image: 'ok' }, Placement: { Constraints: ['node.id==n3'] } },
+  })
+  await places(c)
+  return c
+}
+
+/** Creates a one-off command of `db`, and returns the id of its job. */
+async function run(c: SmallCluster): Promise<string> {
+  const context = { view: c.store, proposer: c.log, clock: c.clock, random, objectId: random.id() }
+  const id = await c.clock.wait(createOneOff(context, 'db', { Cmd: ['ls'] }), 10_000, 'a request')
+  await c.clock.advance(10_000)
+  return id
+}
+
+/** Creates a job, and returns its node or why it has none. */
+async function placeOfJob(
+  c: SmallCluster,
+  name: string,
+  given: ServiceSpec,
+  Constraints: readonly string[] = [],
+): Promise<string> {
+  const TaskTemplate = { ...given.TaskTemplate, Placement: { Constraints } }
+  const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } }
+  await c.create(name, { ...given, TaskTemplate, Mode })
+  await c.clock.advance(10_000)
+  const { nodeId, status } = c.tasks(name)[0]!
+  return nodeId || status.error
+}
+
+t.test('a one-off command waits for the node with the data, and names both', async (t) => {
+  const c = await startOnLast()
+  await c.scale('db', 0)
+  await places(c)
+  await c.setAvailability('n3', 'drain')
+  t.match(oneOffJson(c.store, await run(c)).Reason, 'db has written to /srv/db on node n3, which is drained')
+  await c.takeDown('n3')
+  await c.clock.advance(400_000)
+  t.match(oneOffJson(c.store, await run(c)).Reason, 'db has written to /srv/db on node n3, which is down')
+  const running = await startOnLast()
+  t.equal(running.tasks(await run(running))[0]?.nodeId, 'n3')
+  await running.takeDown('n3')
+  t.match(oneOffJson(running.store, await run(running)).Reason, 'db has written to /srv/db on node n3, which is down')
+})
+
+t.test('the first replica finds what a one-off command has written', async (t) => {
+  const c = await start(spec([BIND], 0), ['missing', 'missing', 'local'])
+  await run(c)
+  await places(c)
+  for (const id of ['n1', 'n2']) await report(c, id, 'local')
+  await c.scale('db', 1)
+  t.equal(await places(c), 'n3')
+})
+
+t.test('a writer stays when its source becomes a subdirectory or the parent', async (t) => {
+  for (const Source of ['/srv/db/sub', '/srv', '/srv//db/.']) {
+    const c = await startOnLast()
+    await c.update('db', (old) => ({ ...old, ...spec([{ ...BIND, Source }]) }))
+    t.equal(await places(c), 'n3', Source)
+  }
+})
+
+t.test("a job runs on the data of another service's bind mount, or says why it waits", async (t) => {
+  const c = await startOnLast()
+  const parent = spec([{ ...READ, Source: '/srv' }])
+  t.equal(await placeOfJob(c, 'same', spec([READ])), 'n3')
+  t.equal(await placeOfJob(c, 'parent', parent), 'n3')
+  t.equal(await placeOfJob(c, 'rest', parent, ['node.id==n1']), 'n1')
+  t.match(await placeOfJob(c, 'pinned', spec([READ]), ['node.id==n1']), 'has written to /srv/db on node n3')
+  t.equal(await placeOfJob(c, 'free', spec([READ], 1, { 'io.swarmctl.binds': 'anywhere' }), ['node.id==n1']), 'n1')
+  await c.scale('db', 0)
+  await c.takeDown('n3')
+  await c.clock.advance(400_000)
+  t.match(await placeOfJob(c, 'late', spec([READ])), 'has written to /srv/db on node n3, which is down')
+  await report(c, 'n2', 'network')
+  t.equal(await placeOfJob(c, 'mounted', spec([READ])), 'n2')
+})
+
+t.test('a reader and a second writer join the writer if they can', async (t) => {
+  const c = await startOnLast()
+  await c.create('reader', spec([READ], 2))
+  await c.create('second', spec([BIND]))
+  t.same([await places(c, 'reader'), await places(c, 'second')], ['n3 n3', 'n3'])
+  t.same(movableTasks(c.store, c.service('reader')), [], 'rebalancing')
+  await c.setAvailability('n3', 'drain')
+  const node = await places(c)
+  t.same([await places(c, 'reader'), await places(c, 'second')], [`${node} ${node}`, node], 'they leave together')
+  await c.setAvailability(node, 'pause')
+  await c.force('reader')
+  t.equal((await places(c, 'reader')).split(' ').length, 2, 'a reader does not wait')
+})
+
+t.test('services that are created together share a node, unless the directory is on the network', async (t) => {
+  for (const [state, nodes] of [
+    ['local', 1],
+    ['network', 2],
+  ] as const) {
+    const c = await start(spec([READ]), [state, state, state])
+    await c.create('writer', spec([BIND]))
+    t.equal(new Set([await places(c), await places(c, 'writer')]).size, nodes, state)
+  }
+})
+
+t.test('a directory is in use however its mount names it', async (t) => {
+  const DriverConfig = { Options: { type: 'none', o: 'bind', device: '/srv/db' } }
+  const volume: MountSpec = { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { DriverConfig } }
+  for (const mount of [{ ...BIND, Source: '/srv/db/' }, volume]) {
+    const c = await start(spec([mount]), [])
+    await report(c, 'n1', 'local')
+    t.equal(await places(c), 'n1')
+    t.equal(volumeRenderer(c.store, () => undefined, 0)(record(c, 'n1', '/srv/db')).State, 'in use')
+    t.equal(tasksMounting(c.store, 'n1', ['/srv/db']).length, 1)
+  }
 })

@@ -40,6 +40,21 @@ t.test("a bind of the engine's socket gets swarmd's, and survives restarts if th
   ])
 })
 
+t.test('an engine without CreateMountpoint creates a bind source through Binds', async (t) => {
+  const BindOptions = { CreateMountpoint: true, Propagation: 'rslave' } as const
+  const created = { Type: 'bind', Source: '/srv/new', Target: '/d', ReadOnly: true, BindOptions } as const
+  const plain = { Type: 'bind', Source: '/srv/old', Target: '/e' } as const
+  const spec = { Image: 'x', Mounts: [created, plain] }
+  t.doesNotThrow(() => checkFeatures(spec, '1.41'))
+  t.throws(() => checkFeatures({ Mounts: [{ ...created, Target: '/d:z' }] }, '1.41'), /API 1.42/)
+  const options = { spec, files: [], dockerSocket: undefined, lacksCreateMountpoint: true }
+  const { Binds, Mounts } = containerBody(makeResolvedTask(makeTask({ id: 'a' })), options).HostConfig as Record<
+    string,
+    unknown
+  >
+  t.strictSame([Binds, Mounts], [['/srv/new:/d:ro,rslave'], [plain]])
+})
+
 t.test('command and args become entrypoint and command as in Swarm', async (t) => {
   const body = (spec: object) => {
     const task = makeTask({ id: 'a' })

@@ -1,14 +1,22 @@
 // Keeps a replica on the node on whose disk it has written through a bind mount. volumes/bind-keeper.ts records that node.
 
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { asItsReplica } from '../../api/hooks/step-job.ts'
-import type { Node, Task } from '../../api/objects.ts'
+import type { Node, Task, Volume } from '../../api/objects.ts'
 import { BINDS_LABEL } from '../../api/volumes/labels.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { claimedDirectories, followsBindData, lastStarted, localPaths, writtenPaths } from '../tasks/bind-data.ts'
+import {
+  claimedDirectories,
+  lastStarted,
+  leftDirectories,
+  localPaths,
+  taskFollowsBindData,
+  writesTo,
+  writtenPaths,
+} from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
-import { isDown } from '../tasks/slots.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
 import type { Filter } from './filters.ts'
 
 interface Home {
@@ -17,11 +25,16 @@ interface Home {
 }
 
 export function bindHomeFilter(view: StoreView, given: Task): Filter | undefined {
-  const home = given.nodeId === '' ? homeOf(view, asItsReplica(given)) : undefined
+  if (given.nodeId !== '' || writtenPaths(given).length === 0 || !taskFollowsBindData(view, given)) return undefined
+  const task = asItsReplica(given)
+  const { serviceId } = task.standsFor ?? task
+  const home = task.oneOff ? homeOfCommand(view, { ...task, serviceId }) : homeOf(view, task, serviceId)
   if (!home) return undefined
   const { id, description } = home.node
-  const place = `it has written to ${home.path} on node ${description.Hostname || id}`
-  const wait = isDown(home.node) ? ', and waits some minutes for that node' : ''
+  const name = description.Hostname || id
+  const place = `${task.oneOff ? task.serviceName : 'it'} has written to ${home.path} on node ${name}`
+  const waitOfReplica = isDown(home.node) ? ', and waits some minutes for that node' : ''
+  const wait = task.oneOff ? closedText(home.node) : waitOfReplica
   return {
     check: ({ node }) => node.id === id,
     what: 'data of a bind mount not available',
@@ -32,26 +45,43 @@ export function bindHomeFilter(view: StoreView, given: Task): Filter | undefined
   }
 }
 
+/** Why the node takes no task and what to do, as the end of a sentence that names it. */
+export function closedText(node: Node): string {
+  if (isDown(node)) return ', which is down: start that node'
+  const { Availability } = node.spec
+  if (Availability !== 'drain' && Availability !== 'pause') return ''
+  return `, which is ${Availability === 'drain' ? 'drained' : 'paused'}: make that node active`
+}
+
 /** The node to which the task must go; undefined if it has no data, or has to leave it. */
-function homeOf(view: StoreView, task: Task): Home | undefined {
-  const paths = writtenPaths(task)
-  const { serviceId } = task.standsFor ?? task
-  if (paths.length === 0 || !followsBindData(view, view.byName('service', task.serviceName))) return undefined
-  const at = (nodeId: string, path: string): readonly Home[] => {
-    const node = view.get('node', nodeId)
-    return node && admits(view, task, node) ? [{ node, path }] : []
-  }
-  const claimed = claimedDirectories(view, task).flatMap(({ nodeId, spec }) => at(nodeId, spec.Name))
+function homeOf(view: StoreView, task: Task, serviceId: string): Home | undefined {
+  const isOpen = ({ node }: Home): boolean => admits(view, task, node)
+  const isUsable = (home: Home): boolean => isOpen(home) && !isDown(home.node)
   // The keeper may not have recorded a task that has ended right after its start.
-  const last = lastStarted(view, serviceId, task.slot)
-  const unrecorded = last
-    ? localPaths(view, last).flatMap((path) => (paths.includes(path) ? at(last.nodeId, path) : []))
-    : []
-  const earlier = paths
-    .flatMap((path) => view.volumesNamed(path))
-    .filter(({ leftBy }) => leftBy?.some(({ service, slot }) => service === task.serviceName && slot === task.slot))
-    .flatMap(({ nodeId, spec }) => at(nodeId, spec.Name))
-  return claimed[0] ?? [...unrecorded, ...earlier].find(({ node }) => !isDown(node))
+  return (
+    homesIn(view, claimedDirectories(view, task)).find(isOpen) ??
+    homesOfTask(view, task, lastStarted(view, serviceId, task.slot)).find(isUsable) ??
+    homesIn(view, leftDirectories(view, task)).find(isUsable)
+  )
+}
+
+/** Where a one-off command finds the replica's data. It never leaves that data, because it would succeed without doing its work. */
+export function homeOfCommand(view: StoreView, replica: SlotSpec): Home | undefined {
+  const last = lastStarted(view, replica.serviceId, replica.slot)
+  if (last && isLive(last) && !isDown(view.get('node', last.nodeId))) return homesOfTask(view, replica, last)[0]
+  return homesIn(view, claimedDirectories(view, replica))[0] ?? homesIn(view, leftDirectories(view, replica))[0]
+}
+
+function homesIn(view: StoreView, directories: readonly Volume[]): readonly Home[] {
+  return directories.flatMap(({ nodeId, spec }) => {
+    const node = view.get('node', nodeId)
+    return node ? { node, path: spec.Name } : []
+  })
+}
+
+function homesOfTask(view: StoreView, slot: SlotSpec, task: Task | undefined): readonly Home[] {
+  const node = task && view.get('node', task.nodeId)
+  return node ? localPaths(view, task).flatMap((path) => (writesTo(slot, path) ? { node, path } : [])) : []
 }
 
 /** A task follows its named volumes if they have moved, because it could otherwise run on no node. */

@@ -16,6 +16,7 @@ import { bindSourceFilter } from './bind-source-filter.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
 import { ownerFilter } from './owner-filter.ts'
+import { sharedBindFilter } from './shared-binds.ts'
 import { startsAfterOthers } from './slot-room.ts'
 
 export interface Filter {
@@ -252,10 +253,10 @@ export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
   const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)), roomOn)
-  const data = bindHomeFilter(view, task)
-  return withHome(data ? [...filters, data] : filters, (nodeId) => isHomeOf(view, task, nodeId)).concat(
-    ownerFilter(view, task),
-  )
+  const [home = [], shared = []] = [bindHomeFilter(view, task), sharedBindFilter(view, task)]
+  // A command or job waits for its data even on nodes that its constraints exclude, so that reason comes first.
+  const all = (task.oneOff ? [home, shared, filters] : [shared, filters, home]).flat()
+  return withHome(all, (nodeId) => isHomeOf(view, task, nodeId)).concat(ownerFilter(view, task))
 }
 
 export function withHome(filters: readonly Filter[], isHome: (nodeId: string) => boolean): readonly Filter[] {

@@ -1,11 +1,11 @@
 // Data of bind mounts that has stayed on a node when its replica had to leave.
 
-import type { Task, Volume } from '../../api/objects.ts'
+import type { Volume } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { followsBindData, writtenPaths } from '../tasks/bind-data.ts'
+import { followsBindData, writesTo } from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
@@ -23,20 +23,24 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   if (!followsBindData(view, service)) return undefined
   const tasksOf = (slot: number) => view.tasksOfSlot(service.id, slot).filter((task) => isLive(task) && task.nodeId)
   const task = newest(tasksOf(claim.slot))
-  if (!task || task.nodeId === nodeId || !writtenPaths(task).includes(spec.Name)) return undefined
+  if (!task || task.nodeId === nodeId || !writesTo(task, spec.Name)) return undefined
   const isStillUsed = slots.some(
     (other) => other.service === claim.service && tasksOf(other.slot).some((one) => one.nodeId === nodeId),
   )
   if (isStillUsed) return undefined
   const [before, now] = [nodeName(view, nodeId), nodeName(view, task.nodeId)]
-  const back = command('service', 'update', '--constraint-add', `node.id==${nodeId}`, claim.service)
+  const node = view.get('node', nodeId)
+  const removals = (service.spec.TaskTemplate?.Placement?.Constraints ?? [])
+    .filter((constraint) => node && !nodeMeetsExpressions(node, [constraint]))
+    .flatMap((constraint) => ['--constraint-rm', constraint])
+  const back = command('service', 'update', ...removals, '--constraint-add', `node.id==${nodeId}`, claim.service)
   const dismiss = command('volume', 'rm', volumeReference(view, volume))
   const problem = ofService(view, service, {
     Kind: 'volume',
     Severity: 'warning',
     Summary: `${claim.service} has left its data in ${spec.Name} on node ${before}`,
     Cause: `replica ${claim.slot} now runs on node ${now}, and writes to the ${spec.Name} of that node`,
-    Advice: `To go back, ${reopening(view, task, nodeId)}run \`${back}\`. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`,
+    Advice: `To go back, ${reopening(view, nodeId)}run \`${back}\`. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`,
     Command: back,
     Since: claim.since ?? '',
   })
@@ -44,11 +48,8 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
 }
 
 /** What the operator must do before the node takes the task again, as the start of a sentence. */
-function reopening(view: StoreView, task: Task, nodeId: string): string {
+function reopening(view: StoreView, nodeId: string): string {
   const [node, name] = [view.get('node', nodeId), nodeName(view, nodeId)]
   if (!node || isDown(node)) return `start ${name} and `
-  if (node.spec.Availability === 'drain') return `make ${name} active and `
-  return nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
-    ? ''
-    : `remove the constraint that excludes ${name} and `
+  return node.spec.Availability === 'drain' || node.spec.Availability === 'pause' ? `make ${name} active and ` : ''
 }

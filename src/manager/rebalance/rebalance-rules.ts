@@ -4,6 +4,7 @@
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
+import { sharedPaths } from '../placement/shared-binds.ts'
 import type { StoreView } from '../store/types.ts'
 import { claimedDirectories, followsBindData } from '../tasks/bind-data.ts'
 import { isMigration } from '../tasks/migrations.ts'
@@ -68,6 +69,7 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
   return live
     .filter((task) => isRunning(task) && slots.get(task.slot) === 1 && !isHeldByData(view, task))
     .filter((task) => !followsBindData(view, service) || claimedDirectories(view, task).length === 0)
+    .filter((task) => sharedPaths(view, task).length === 0)
     .map((task) => ({ ...task, spec: template }))
 }
 

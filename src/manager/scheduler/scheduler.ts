@@ -5,7 +5,7 @@
 //
 // New replicas are usually never PENDING, because the orchestrator asks for their nodes before it creates them (`withNodes`).
 
-import { bindSources } from '../../api/bind-sources.ts'
+import { bindSources, overlaps } from '../../api/bind-sources.ts'
 import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
 import type { TaskWait } from '../../api/observe/task-wait.ts'
@@ -39,6 +39,7 @@ import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
 import { nodesToRetry, rejectionsOf } from '../placement/rejections.ts'
+import { sharedBindPreferences, sharedPaths } from '../placement/shared-binds.ts'
 import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
@@ -69,7 +70,7 @@ export class Scheduler implements Controller {
   readonly #proposed = new Map<string, Pass['proposed']>()
   /** by service id: the tasks that `withNodes` has assigned in the orchestrator's unanswered proposals */
   readonly #creating = new Map<string, Pass['proposed']>()
-  /** by service id: the names of the volumes that the tasks in `#proposed` mount */
+  /** by service id: the names of the volumes, and the shared directories, that the tasks in `#proposed` mount */
   readonly #proposedNames = new Map<string, ReadonlySet<string>>()
   /** ids of services with tasks that fit on no node */
   readonly #unplaced = new Set<string>()
@@ -150,7 +151,7 @@ export class Scheduler implements Controller {
     }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
     const pass = new Pass(this.#map, this.#volumes, view, context, (name) =>
-      [...this.#proposedNames.values()].some((names) => names.has(name)),
+      [...this.#proposedNames.values()].some((names) => [...names].some((other) => overlaps(name, other))),
     )
     for (const task of batch) if (task.nodeId) pass.confirm(task)
     const free = batch.filter((task) => !task.nodeId)
@@ -265,7 +266,8 @@ class Pass {
     this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
     const forJoiners = (task: Task): readonly Filter[] => joinersFilter(this.#view, task, this.#volumes)
     const isInPod = networkOwnerName(first.serviceLabels) !== undefined || hasJoiners(this.#view, first)
-    if (isInPod || this.#volumes.trackedMounts(this.#view, first).length > 0 || writtenPaths(first).length > 0) {
+    const hasBindData = writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
+    if (isInPod || hasBindData || this.#volumes.trackedMounts(this.#view, first).length > 0) {
       // If a task is put off, so are the later replicas: they must spread around the first one, which has no choice.
       for (const task of group)
         if ((this.againAtMs ?? Infinity) > this.#nowMs + SHARED_NAME_MS)
@@ -333,7 +335,10 @@ class Pass {
 
   /** Places a task that mounts volumes or writes to its node. Such tasks are placed one by one, because each slot has its own data. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
-    const names = this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name)
+    const names = [
+      ...this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name),
+      ...sharedPaths(this.#view, task),
+    ]
     // Wait for the other proposal, so that services that share a volume get the same node even if they are deployed together.
     if (names.some(this.#isProposed)) {
       this.#requeueIn(SHARED_NAME_MS)
@@ -353,10 +358,8 @@ class Pass {
     }
     const filters = filter ? [...others, filter] : others
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
-    const nodes =
-      preferred && passes(filters, preferred)
-        ? [preferred]
-        : this.#preferredNodes(companions?.preferences ?? [], filters)
+    const preferences = combined(companions?.preferences ?? [], isFree ? sharedBindPreferences(this.#view, task) : [])
+    const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#preferredNodes(preferences, filters)
     if (this.#spread([task], filters, nodes).length === 0) {
       if (this.proposed.has(task.id)) for (const name of names) this.names.add(name)
       return
@@ -505,6 +508,12 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
     changes.push({ kind: 'task-status', taskId: task.id, status })
   }
   return changes.length > 0 ? [changes] : []
+}
+
+/** Joins two lists of preferences. The second decides only among the nodes that the first finds equally good. */
+function combined(first: readonly NodeTest[], second: readonly NodeTest[]): readonly NodeTest[] {
+  const refined = (test: NodeTest): readonly NodeTest[] => second.map((other) => (info) => test(info) && other(info))
+  return [...first.flatMap((test) => [...refined(test), test]), ...second]
 }
 
 function hasJoiners(view: StoreView, { serviceId }: Task): boolean {

@@ -1,11 +1,13 @@
 // Which bind mounts of a replica keep data on a node. Without the label `io.swarmctl.binds`, a replica stays with that data as long as it
 // can (placement/bind-home-filter.ts). With `stay`, the rules for volumes apply instead, and with `anywhere` no rule does.
 
-import { bindSources } from '../../api/bind-sources.ts'
+import { bindSources, overlaps } from '../../api/bind-sources.ts'
 import type { SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
+import type { Labels } from '../../api/spec.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { serviceKind } from './service-settings.ts'
 import { newest } from './slots.ts'
@@ -13,20 +15,47 @@ import { newest } from './slots.ts'
 /** Whether these rules apply to the service. Only a replicated service has slots that outlast their tasks. */
 export function followsBindData(view: StoreView, service: Service | undefined): service is Service {
   if (!service || serviceKind(service.spec) !== 'replicated' || service.schedule) return false
+  return hasDefaultBindRules(view, service.spec.Labels)
+}
+
+/** Whether these rules apply to the task, or to the replica that it stands in for. A `pre_start` step may run before its service exists. */
+export function taskFollowsBindData(view: StoreView, { standsFor, serviceName, serviceLabels }: Task): boolean {
+  const service = view.byName('service', standsFor?.serviceName ?? serviceName)
+  if (service || !standsFor) return followsBindData(view, service)
+  return standsFor.slot > 0 && hasDefaultBindRules(view, serviceLabels)
+}
+
+export function hasDefaultBindRules(view: StoreView, labels: Labels | undefined): boolean {
   const cluster = view.cluster()
-  const label = labelledToStay(true, {}, service.spec.Labels, cluster?.spec.Labels)
-  return label === undefined && hasFeature(cluster, 'bindData')
+  return labelledToStay(true, {}, labels, cluster?.spec.Labels) === undefined && hasFeature(cluster, 'bindData')
 }
 
 export function writtenPaths(slot: SlotSpec): readonly string[] {
   return [...new Set(bindSources(slot).flatMap(({ path, holdsData }) => (holdsData ? path : [])))]
 }
 
-/** The records of the directories that the slot has claimed and that the task writes to. */
+/** Whether the slot writes to the directory, to a part of it, or to one that contains it. */
+export function writesTo(slot: SlotSpec, directory: string): boolean {
+  return writtenPaths(slot).some((path) => overlaps(path, directory))
+}
+
+/** The records of the directories that the slot has claimed and that the task writes to, the newest claim first. */
 export function claimedDirectories(view: StoreView, task: SlotSpec): readonly Volume[] {
-  const paths = writtenPaths(task)
-  if (paths.length === 0) return []
-  return view.volumesOfSlot(task.serviceName, task.slot).filter(({ spec }) => paths.includes(spec.Name))
+  if (writtenPaths(task).length === 0) return []
+  const since = ({ slots }: Volume): string =>
+    slots.find(({ service, slot }) => service === task.serviceName && slot === task.slot)?.since ?? ''
+  return view
+    .volumesOfSlot(task.serviceName, task.slot)
+    .filter(({ spec }) => writesTo(task, spec.Name))
+    .sort((a, b) => compareText(since(b), since(a)))
+}
+
+/** The records of the directories that the slot had to leave and that the task writes to. */
+export function leftDirectories(view: StoreView, task: SlotSpec): readonly Volume[] {
+  const isLeft = ({ leftBy, spec }: Volume): boolean =>
+    leftBy?.some(({ service, slot }) => service === task.serviceName && slot === task.slot) === true &&
+    writesTo(task, spec.Name)
+  return view.list('volume').filter(isLeft)
 }
 
 /**

@@ -2,6 +2,7 @@
 // record under its path, so the claim outlasts the task history, a scale-down and `stack rm`. The controller's keys are service ids.
 
 import { isDeepStrictEqual } from 'node:util'
+import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -9,8 +10,15 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { claimedDirectories, followsBindData, lastStarted, localPaths, writtenPaths } from '../tasks/bind-data.ts'
+import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import {
+  claimedDirectories,
+  followsBindData,
+  lastStarted,
+  localPaths,
+  taskFollowsBindData,
+  writtenPaths,
+} from '../tasks/bind-data.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isDown } from '../tasks/slots.ts'
 import { newVolume, updated } from './binding.ts'
@@ -42,8 +50,12 @@ export class BindKeeper implements Controller {
 
   reconcile(view: StoreView, serviceId: string, context: ReconcileContext): Decision {
     const service = view.get('service', serviceId)
-    if (!followsBindData(view, service)) return NOTHING
     const edits = new Edits(view, context)
+    if (standInOf(service)) {
+      for (const task of view.tasksOfService(serviceId)) claimForReplica(view, edits, task)
+      return { transactions: edits.transactions() }
+    }
+    if (!followsBindData(view, service)) return NOTHING
     const name = service.spec.Name ?? ''
     let requeueAtMs = Infinity
     for (const volume of view.volumesOfService(name).filter(({ spec }) => spec.Name.startsWith('/'))) {
@@ -61,8 +73,7 @@ export class BindKeeper implements Controller {
       const task = lastStarted(view, serviceId, slot)
       if (task && !isDown(view.get('node', task.nodeId)) && !mayRollBack(view, service, task)) follow(view, edits, task)
     }
-    const changes = edits.changes()
-    return { transactions: changes.length > 0 ? [changes] : [], ...(requeueAtMs < Infinity && { requeueAtMs }) }
+    return { transactions: edits.transactions(), ...(requeueAtMs < Infinity && { requeueAtMs }) }
   }
 }
 
@@ -81,10 +92,20 @@ function mayRollBack(view: StoreView, { updateStatus, previousSpec }: Service, t
 /** Moves the slot's claims to the task's node. */
 function follow(view: StoreView, edits: Edits, task: Task): void {
   const slot = { service: task.serviceName, slot: task.slot }
-  const paths = writtenPaths(task)
-  for (const volume of view.volumesOfSlot(slot.service, slot.slot))
-    if (volume.nodeId !== task.nodeId && paths.includes(volume.spec.Name)) edits.leave(volume, slot)
+  for (const volume of claimedDirectories(view, task)) if (volume.nodeId !== task.nodeId) edits.leave(volume, slot)
   for (const path of localPaths(view, task)) edits.claim(task, path)
+}
+
+/**
+ * Ties a slot without data to the node of its one-off command or `pre_start` step. A container that is ready counts, because the job of a
+ * short command may be gone before the keeper sees it run.
+ */
+function claimForReplica(view: StoreView, edits: Edits, task: Task): void {
+  const replica = { ...task, ...task.standsFor }
+  const hasContainer = ['ready', 'starting', 'running', 'complete', 'failed'].includes(task.status.state)
+  if (!hasContainer || isDown(view.get('node', task.nodeId)) || !taskFollowsBindData(view, task)) return
+  if (claimedDirectories(view, replica).length === 0)
+    for (const path of localPaths(view, task)) edits.claim(replica, path)
 }
 
 function hasMounts({ spec }: Service): boolean {
@@ -134,10 +155,11 @@ class Edits {
     this.#put({ ...volume, slots: without(volume.slots, slot) })
   }
 
-  changes(): readonly Change[] {
-    return [...this.#records.values()].map((object) =>
-      this.#view.get('volume', object.id) ? updated(object, {}) : { kind: 'create', object },
+  transactions(): readonly Transaction[] {
+    const changes = [...this.#records.values()].map(
+      (object): Change => (this.#view.get('volume', object.id) ? updated(object, {}) : { kind: 'create', object }),
     )
+    return changes.length > 0 ? [changes] : []
   }
 
   #at(nodeId: string, path: string): Volume | undefined {

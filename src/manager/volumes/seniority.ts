@@ -6,7 +6,7 @@ import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { followsBindData, writtenPaths } from '../tasks/bind-data.ts'
+import { followsBindData, writesTo } from '../tasks/bind-data.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isInService, usersOf } from './volume-users.ts'
 
@@ -28,7 +28,7 @@ export function slotsWithData(view: StoreView, service: Service): readonly numbe
     })
   const own = view.volumesOfService(name)
   const ofBinds = (followsBindData(view, service) ? own : []).flatMap(({ spec, slots }) =>
-    slots.filter((claim) => claim.service === name && writtenPaths(slotOf(service, claim.slot)).includes(spec.Name)),
+    slots.filter((claim) => claim.service === name && writesTo(slotOf(service, claim.slot), spec.Name)),
   )
   const slots = [...own.flatMap(claimsOf), ...ofBinds].sort(bySeniority).map(({ slot }) => slot)
   const inherits = slots.length > 0 && !slots.includes(1) && hasOutdatedClaims(view, service, own)

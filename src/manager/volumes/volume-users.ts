@@ -1,5 +1,6 @@
 // Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
 
+import { bindSources } from '../../api/bind-sources.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
@@ -150,8 +151,16 @@ export function tasksMounting(
   names: readonly string[],
   how: 'any' | 'writing' = 'any',
 ): readonly Task[] {
-  const counts = ({ name, writes }: DataMount): boolean => names.includes(name) && (writes || how === 'any')
-  return view.tasksOfNode(nodeId).filter((task) => mayRun(task) && dataMounts(task).some(counts))
+  const counts = ({ name, writes }: Pick<DataMount, 'name' | 'writes'>): boolean =>
+    names.includes(name) && (writes || how === 'any')
+  return view.tasksOfNode(nodeId).filter((task) => mayRun(task) && mountedNames(task).some(counts))
+}
+
+/** The names under which the task's mounts may have records. That of a directory may differ from the mount's source. */
+export function mountedNames(task: Task): readonly Pick<DataMount, 'name' | 'writes'>[] {
+  const mounts = dataMounts(task)
+  if (!mounts.some(({ isBind }) => isBind)) return mounts
+  return [...mounts, ...bindSources(task).map(({ path, holdsData }) => ({ name: path, writes: holdsData }))]
 }
 
 export function namesOf(group: VolumeGroup): readonly string[] {

@@ -20,6 +20,7 @@ import type { HostModePort } from '../../overlay/records/desired-state.ts'
 import { ENDPOINT_PORTS_KEY, portsOption } from '../../overlay/records/driver-options.ts'
 import { type ResolvedTask, taskFailed } from '../executor.ts'
 import { withContainerExtras } from './container-extras.ts'
+import { isCreatedByBinds } from './engine-features.ts'
 import { type LogDriverOptions, ROTATION } from './log-rotation.ts'
 import { hostPorts, predefinedNetworks } from './task-networks.ts'
 
@@ -73,6 +74,8 @@ export interface ContainerBodyOptions {
   readonly files: readonly FileMount[]
   /** If true, the engine must give `files` the container's SELinux label. */
   readonly needsLabels?: boolean
+  /** If true, the engine is too old for `BindOptions.CreateMountpoint`. */
+  readonly lacksCreateMountpoint?: boolean
   /** the engine's default log driver, used if the task names none */
   readonly defaultLogDriver?: string | undefined
   /** the options that the engine's configuration sets for the log driver json-file */
@@ -99,6 +102,10 @@ export function containerBody(resolved: ResolvedTask, options: ContainerBodyOpti
   const ports = hostPorts(task)
   const published = networks?.ports ?? []
   const graceNs = spec.StopGracePeriod
+  const isReplaced = hasSocketRole(task.serviceLabels) ? isSocketMount : isEngineSocket
+  const asBinds = (options.lacksCreateMountpoint ? (spec.Mounts ?? []) : []).filter(
+    (mount) => isCreatedByBinds(mount) && !isReplaced(mount),
+  )
   const body = compact({
     Image: spec.Image,
     Labels: {
@@ -129,8 +136,8 @@ export function containerBody(resolved: ResolvedTask, options: ContainerBodyOpti
       GroupAdd: spec.Groups,
       PortBindings:
         published.length > 0 ? undefined : portBindings(ports, task.serviceLabels, options.hostAddresses ?? []),
-      Mounts: mounts(options, hasSocketRole(task.serviceLabels) ? isSocketMount : isEngineSocket),
-      Binds: labelledBinds(options),
+      Mounts: mounts(options, isReplaced, asBinds),
+      Binds: [...asBinds.map(bindText), ...labelledBinds(options)],
       ReadonlyRootfs: spec.ReadOnly,
       Isolation: spec.Isolation,
       Init: spec.Init ?? undefined,
@@ -276,6 +283,10 @@ function labelledBinds({ files, needsLabels }: ContainerBodyOptions): readonly s
     : []
 }
 
+function bindText({ Source, Target, ReadOnly, BindOptions }: MountSpec): string {
+  return `${Source}:${Target}:${ReadOnly ? 'ro' : 'rw'}${BindOptions?.Propagation ? `,${BindOptions.Propagation}` : ''}`
+}
+
 function canBeBind({ target }: FileMount): boolean {
   return !target.includes(':')
 }
@@ -283,8 +294,10 @@ function canBeBind({ target }: FileMount): boolean {
 function mounts(
   { spec, files, needsLabels, dockerSocket }: ContainerBodyOptions,
   isReplaced: (mount: MountSpec) => boolean,
+  asBinds: readonly MountSpec[],
 ): readonly unknown[] {
-  const asked = (spec.Mounts ?? []).map((mount: MountSpec) => {
+  const rest = (spec.Mounts ?? []).filter((mount) => !asBinds.includes(mount))
+  const asked = rest.map((mount: MountSpec) => {
     const type = mount.Type ?? 'volume'
     const socket = isReplaced(mount) ? dockerSocket : undefined
     return compact({

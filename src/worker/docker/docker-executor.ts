@@ -52,7 +52,7 @@ import { type EngineInfo, type EnginePlugin, engineSecurity, nodeDescription } f
 import { isEngineError, unlessGone } from './docker-over.ts'
 import { EngineClient, type EventFilters, lines } from './engine-client.ts'
 import { EngineExits } from './engine-exits.ts'
-import { apiRank, checkFeatures } from './engine-features.ts'
+import { apiRank, CREATE_MOUNTPOINT_API, checkFeatures } from './engine-features.ts'
 import { expandContainerSpec } from './expand-spec.ts'
 import { numbered } from './free-port.ts'
 import { hookPlan } from './hook-plan.ts'
@@ -291,6 +291,7 @@ export class DockerExecutor implements Executor {
       secretVariables: secretVariables(resolved, spec),
       files: [...files, ...(networks ? await this.#networkFiles.write(task.id, spec, networks, security) : [])],
       needsLabels: security.needsLabels,
+      lacksCreateMountpoint: apiRank(await this.#engine.apiVersion()) < apiRank(CREATE_MOUNTPOINT_API),
       defaultLogDriver: info.LoggingDriver,
       engineLogOptions: await this.#jsonFileOptions(info, spec.Image ?? ''),
       dockerSocket,

@@ -16,11 +16,19 @@ interface Feature {
   readonly isUsedBy: (mount: MountSpec) => boolean
 }
 
+export const CREATE_MOUNTPOINT_API = '1.42'
+
+/** Whether the mount creates its source and can be written as an entry of `Binds`, which creates it on every engine. */
+export function isCreatedByBinds({ Type, Source = '', Target = '', BindOptions }: MountSpec): boolean {
+  const fits = Source.startsWith('/') && !`${Source}${Target}`.includes(':') && !BindOptions?.NonRecursive
+  return Type === 'bind' && BindOptions?.CreateMountpoint === true && fits
+}
+
 const FEATURES: readonly Feature[] = [
   {
     field: 'Mounts.BindOptions.CreateMountpoint',
-    since: '1.42',
-    isUsedBy: (mount) => mount.BindOptions?.CreateMountpoint === true,
+    since: CREATE_MOUNTPOINT_API,
+    isUsedBy: (mount) => mount.BindOptions?.CreateMountpoint === true && !isCreatedByBinds(mount),
   },
   {
     field: 'Mounts.BindOptions.ReadOnlyNonRecursive',

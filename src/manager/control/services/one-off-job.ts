@@ -13,9 +13,12 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { validateServiceSize } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import { homeOfCommand } from '../../placement/bind-home-filter.ts'
+import { sharedBindFilter } from '../../placement/shared-binds.ts'
 import { newService, type Writer } from '../../specs/service-changes.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
+import { followsBindData } from '../../tasks/bind-data.ts'
 import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
@@ -82,8 +85,12 @@ function taskSpec({ spec }: Service, request: OneOffRequest, nodeId: string | un
 function nodeOfLocalData(view: StoreView, service: Service, { slot }: StandsFor): string | undefined {
   const mounts = service.spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
   if (!mounts.some(({ Type = 'volume' }) => Type === 'bind' || (Type === 'volume' && slot === 0))) return undefined
+  // The scheduler finds these nodes itself, and names the data if the command has to wait.
+  if (followsBindData(view, service) && homeOfCommand(view, slotOf(service, slot))) return undefined
   const placed = view.tasksOfSlot(service.id, slot).filter(({ nodeId }) => view.get('node', nodeId))
-  return (newest(placed.filter(isRunning)) ?? newest(placed))?.nodeId
+  const last = newest(placed.filter(isRunning)) ?? newest(placed)
+  // A job follows the service whose directory it binds, and that service may have moved since the job's last run.
+  return last && !sharedBindFilter(view, { ...last, nodeId: '' }) ? last.nodeId : undefined
 }
 
 /** Refuses the command at once, because its task would wait for the volume for as long as the other writer exists. */

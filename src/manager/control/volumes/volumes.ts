@@ -1,6 +1,5 @@
 // Requests about volumes that need only the store: finding and showing volumes, and asking for moves and copies.
 
-import { dataMounts } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { MAX_COPIES } from '../../../api/settings/volumes.ts'
@@ -30,6 +29,7 @@ import {
   isKept,
   isLost,
   lineageOf,
+  mountedNames,
   namesOf,
   recoveryGroup,
   settingsOf,
@@ -175,7 +175,7 @@ export function volumeRenderer(
         wholeView(view)
           .tasksOfNode(nodeId)
           .filter(mayRun)
-          .flatMap(dataMounts)
+          .flatMap(mountedNames)
           .map(({ name }) => name),
       )
     mounted.set(nodeId, names)

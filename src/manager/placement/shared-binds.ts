@@ -1,0 +1,144 @@
+// Brings services together that bind the same directory, if one of them writes to it. A job must run where the writer's data is, because a
+// backup of an empty directory would succeed. Any other task only prefers that node, because it may work with a directory of its own.
+
+import { type BindSource, bindSources, isSystemPath, isWithin, overlaps } from '../../api/bind-sources.ts'
+import { standInOf } from '../../api/hooks/step-job.ts'
+import type { Node, Service, Task, Volume } from '../../api/objects.ts'
+import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { hasDefaultBindRules } from '../tasks/bind-data.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { slotOf } from '../tasks/mount-settings.ts'
+import { isGlobal, isJob } from '../tasks/service-settings.ts'
+import { isLive } from '../tasks/slots.ts'
+import { closedText } from './bind-home-filter.ts'
+import type { Filter } from './filters.ts'
+import type { NodeInfo } from './node-info.ts'
+
+/** A bind mount of the task, and one of another service with files in common. */
+interface Share {
+  readonly own: BindSource
+  readonly other: BindSource
+  readonly service: Service
+}
+
+/** Caches `sourcesOf`, because each placement compares its task with all services. */
+const sourcesByService = new WeakMap<Service, readonly BindSource[]>()
+
+/** The paths of the task's bind mounts that it shares with other services. */
+export function sharedPaths(view: StoreView, task: Task): readonly string[] {
+  return [...new Set(sharesOf(view, task).map(({ own }) => own.path))]
+}
+
+/** Tests for the nodes that the task prefers, the best first. As with volumes, only the first replica of a writer joins other services. */
+export function sharedBindPreferences(view: StoreView, task: Task): readonly ((info: NodeInfo) => boolean)[] {
+  const shares = sharesOf(view, task).filter(({ own }) => !own.holdsData || task.slot <= 1 || runsAsJob(view, task))
+  if (shares.length === 0) return []
+  const among = (nodes: readonly Node[]): ((info: NodeInfo) => boolean) => {
+    const ids = new Set(nodes.map(({ id }) => id))
+    return ({ node }) => ids.has(node.id)
+  }
+  const mayFollow = (node: Node, { service, other }: Share): boolean =>
+    hasOnDisk(node, other) && nodeMeetsExpressions(node, service.spec.TaskTemplate?.Placement?.Constraints)
+  return [
+    among(shares.flatMap((share) => nodesWithData(view, share))),
+    among(shares.flatMap((share) => nodesOfTasks(view, share))),
+    ({ node }) => shares.every((share) => mayFollow(node, share)),
+  ]
+}
+
+/** Keeps a job on the nodes where other services have written to its bind sources; undefined if there are none, or for any other task. */
+export function sharedBindFilter(view: StoreView, task: Task): Filter | undefined {
+  const shares = task.nodeId === '' && runsAsJob(view, task) ? sharesOf(view, task) : []
+  const needs = [...new Set(shares.map(({ own }) => own.path))].flatMap((path) => {
+    const places = shares
+      .filter(({ own }) => own.path === path)
+      .flatMap((share) => nodesWithData(view, share).map((node) => ({ node, path: share.other.path })))
+      // A job that binds a parent directory, and whose constraints choose other nodes, is there for the other files in it.
+      .filter(
+        (place) => isWithin(path, place.path) || nodeMeetsExpressions(place.node, task.spec.Placement?.Constraints),
+      )
+    return places.length > 0 ? [{ path, places }] : []
+  })
+  if (needs.length === 0) return undefined
+  // The writer's node may serve its directory to the others.
+  const unmetOn = ({ id, description }: Node): (typeof needs)[number] | undefined =>
+    needs.find(
+      ({ path, places }) => description.BindSources?.[path] !== 'network' && places.every(({ node }) => node.id !== id),
+    )
+  const reason = (info: NodeInfo): string => {
+    const { node, path } = (unmetOn(info.node) ?? needs[0]!).places[0]!
+    return `another service has written to ${path} on node ${node.description.Hostname || node.id}${closedText(node)}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
+  }
+  return {
+    check: ({ node }) => !unmetOn(node),
+    what: 'data of a bind mount not available',
+    explain: (nodes) => `data of a bind mount not available on ${countText(nodes, 'node')}`,
+    reason,
+    dependsOnTasks: true,
+  }
+}
+
+function sharesOf(view: StoreView, task: Task): readonly Share[] {
+  const sources = bindSources(task).filter(({ path }) => !isSystemPath(path))
+  if (sources.length === 0) return []
+  const name = (task.standsFor ?? task).serviceName
+  const { Labels = task.serviceLabels, ...spec } = view.byName('service', name)?.spec ?? {}
+  if (isGlobal(spec) || !hasDefaultBindRules(view, Labels)) return []
+  return view.list('service').flatMap((service) => {
+    const shares = sourcesOf(service).flatMap((other) =>
+      sources.flatMap((own) =>
+        (own.holdsData || other.holdsData) && overlaps(own.path, other.path) ? { own, other, service } : [],
+      ),
+    )
+    const isFree = (): boolean => labelledToStay(true, {}, service.spec.Labels, view.cluster()?.spec.Labels) === false
+    return shares.length === 0 || service.spec.Name === name || isFree() ? [] : shares
+  })
+}
+
+function sourcesOf(service: Service): readonly BindSource[] {
+  const known = sourcesByService.get(service)
+  if (known) return known
+  const all = isGlobal(service.spec) || standInOf(service) ? [] : bindSources(slotOf(service, 1))
+  const sources = all.filter(({ path }) => !isSystemPath(path))
+  sourcesByService.set(service, sources)
+  return sources
+}
+
+/** A one-off command or `pre_start` step counts as the service that it stands in for. */
+function runsAsJob(view: StoreView, task: Task): boolean {
+  const service = view.byName('service', (task.standsFor ?? task).serviceName)
+  return service !== undefined && isJobService(service)
+}
+
+function isJobService({ spec, schedule }: Service): boolean {
+  return isJob(spec) || schedule !== undefined
+}
+
+/** The nodes on which the other service keeps data in the directory or, if it has none, those on which it has left such data. */
+function nodesWithData(view: StoreView, share: Share): readonly Node[] {
+  const { service, other } = share
+  if (!other.holdsData || isJobService(service)) return []
+  const name = service.spec.Name ?? ''
+  const nodesOf = (records: readonly Volume[]): readonly Node[] =>
+    records
+      .flatMap(({ nodeId, spec }) => (overlaps(spec.Name, other.path) ? (view.get('node', nodeId) ?? []) : []))
+      .filter(({ description }) => !['network', 'special'].includes(description.BindSources?.[other.path] ?? ''))
+  const current = [...nodesOfTasks(view, share), ...nodesOf(view.volumesOfService(name))]
+  if (current.length > 0) return current
+  return nodesOf(view.list('volume').filter(({ leftBy }) => leftBy?.some((claim) => claim.service === name)))
+}
+
+/** The nodes on whose own disks the other service's tasks use the directory. The finished tasks of a job count too. */
+function nodesOfTasks(view: StoreView, { service, other }: Share): readonly Node[] {
+  return view
+    .tasksOfService(service.id)
+    .flatMap((task) => (isLive(task) ? (view.get('node', task.nodeId) ?? []) : []))
+    .filter((node) => hasOnDisk(node, other))
+}
+
+function hasOnDisk({ description }: Node, { path, isCreated }: BindSource): boolean {
+  const state = description.BindSources?.[path]
+  return state === 'local' || (isCreated && state === 'missing')
+}
