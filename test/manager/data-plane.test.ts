@@ -717,21 +717,41 @@ t.test("records say which tasks are starting, and a service's stack", async (t) 
 
 t.test("a starting task's record says whether its health check connects to its own service by name", async (t) => {
   const cluster = await Dispatched.start(numbered(1))
-  const own = ['curl http://db/', 'nc -z db:5432', 'pg_isready -h db', 'check --host=shop_db', 'psql pg://me@db/x']
-  const others = ['db ping', 'pg_isready -U db', 'curl http://db2/', 'curl localhost:80/db', 'nc mydb:5432']
+  const own = [
+    ...['curl http://db/', 'nc -z db:5432', 'pg_isready -h db', 'check --host=shop_db', 'psql pg://me@db/x'],
+    ...['wget -qO- db', 'nc db 80', 'nc -u db 53', 'curl -f DB/health', 'curl db.front-name', 'mysqladmin -hdb ping'],
+    ...[
+      'curl $HOST',
+      `curl "\${URL}/up"`,
+      `curl \${OTHER:-db}`,
+      'curl $SELF',
+      'H=db; curl $H',
+      'pg_isready -U db -h db',
+    ],
+    ...["bash -c '</dev/tcp/db/80'", `python -c "connect(('db', 80))"`, 'node -e "fetch(process.env.URL)"'],
+  ]
+  // These replicas may be looking for a peer under the name.
+  const others = [
+    ...['db ping', 'db-cli ping', 'pg_isready -U db -d db', 'curl http://db2/', 'curl localhost:80/db', 'nc mydb:5432'],
+    ...['timeout 3 db members | grep -q db', "sh -c 'db info' && /bin/db info", 'mysql -udb --database=db', 'pgrep db'],
+    ...['pg_isready -U "$HOST"', 'psql pg://db:db@localhost/db', 'curl $LOCAL', 'curl db.example.com', 'gosu db check'],
+  ]
+  const Env = ['HOST=db', 'URL=http://db:80', 'SELF={{.Service.Name}}', 'LOCAL=localhost', 'JOIN=db']
   const tasks = [...own, ...others].map((command, at) => {
     const spec = {
-      ContainerSpec: { Healthcheck: { Test: ['CMD-SHELL', command] } },
+      ContainerSpec: { Env, Healthcheck: { Test: ['CMD-SHELL', command] } },
       Networks: [{ Target: 'front', Aliases: ['db'] }],
     }
     const over = { spec, serviceName: 'shop_db', status: statusOf('starting') }
-    return attached(`t${at}`, 'n1', { front: [`10.0.1.1${at}/24`] }, over)
+    return attached(`t${at}`, 'n1', { front: [`10.0.1.${10 + at}/24`] }, over)
   })
   await cluster.write(creation(overlay('front', '10.0.1.0/24'), ...tasks))
   const records = tasks.map(({ id }) => deriveRecord(cluster.store, { kind: 'end-point', id: `${id}/front` }))
   t.strictSame(
-    records.map((one) => one?.kind === 'end-point' && one.endpoint.checksOwnName),
-    [...own.map(() => true), ...others.map(() => undefined)],
+    records.flatMap((one, at) =>
+      one?.kind === 'end-point' && one.endpoint.checksOwnName ? [...own, ...others][at] : [],
+    ),
+    own,
   )
 })
 

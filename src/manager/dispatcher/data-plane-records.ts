@@ -23,6 +23,7 @@ import { expandText, templateContext } from '../../api/task-template.ts'
 import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
+import { checkedHosts } from './checked-hosts.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
 
@@ -31,15 +32,12 @@ function isStarting(task: Task): boolean {
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
 }
 
-/** Host names in a command line: `http://api/`, `db:5432`, `-h db`, `--host=db`. */
-const HOST_NAMES = /(?:\/\/|@|\s-h ?|\s--host[= ])([\w.-]+)|(?<![\w.-])([\w.-]+):\d/g
-
-function checksOwnName({ spec, serviceName }: Task): boolean {
-  const aliases = (spec.Networks ?? []).flatMap(({ Aliases = [] }) => Aliases)
-  const command = spec.ContainerSpec?.Healthcheck?.Test?.join(' ') ?? ''
-  return [...command.matchAll(HOST_NAMES)].some(([, host, withPort]) =>
-    [serviceName, ...aliases].includes(host ?? withPort ?? ''),
-  )
+function checksOwnName(task: Task, node: Node, network: Network): boolean {
+  const { ContainerSpec = {}, Networks = [] } = task.spec
+  const hosts = new Set(checkedHosts(ContainerSpec, (value) => expanded(value, task, node)))
+  return [task.serviceName, ...Networks.flatMap(({ Aliases = [] }) => Aliases)]
+    .flatMap((name) => [name, `${name}.${network.spec.Name}`])
+    .some((name) => hosts.has(name.toLowerCase()))
 }
 
 /** The ids of the networks on which the service has a data plane record. */
@@ -128,7 +126,8 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     hostname: hostnameOf(task, node),
     aliases: isAttachment(task) ? attachment.aliases : [],
     serving: isServing(task) && !lost && !isStoppedAttachment(task),
-    ...(isStarting(task) && !lost && { starting: true, ...(checksOwnName(task) && { checksOwnName: true }) }),
+    ...(isStarting(task) &&
+      !lost && { starting: true, ...(checksOwnName(task, node, network) && { checksOwnName: true }) }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...(isBypassed(node) && { leaving: true }),
     ...(network.spec.Ingress && targetsOf(task)),
@@ -151,13 +150,13 @@ function targetsOf({ endpoint }: Task): Pick<OverlayEndpoint, 'targets'> {
  */
 function hostnameOf(task: Task, node: Node): string {
   const given = task.spec.ContainerSpec?.Hostname ?? ''
-  if (given !== '') return expandedHostname(given, task, node)
+  if (given !== '') return expanded(given, task, node)
   const containerId = task.status.container?.ContainerID ?? ''
   return task.status.state === 'running' ? containerId.slice(0, 12) : ''
 }
 
-/** Expands the templates in a host name. Returns '' if a template is invalid; the worker then refuses the task anyway. */
-function expandedHostname(text: string, task: Task, node: Node): string {
+/** Expands the templates in a host name or a variable. Returns '' if a template is invalid; the worker then refuses the task anyway. */
+function expanded(text: string, task: Task, node: Node): string {
   const { Hostname: hostname = '', Platform: platform = {} } = node.description
   try {
     return expandText(text, templateContext(task, { id: node.id, hostname, platform }))
