@@ -56,6 +56,10 @@ t.test('services that need no running task are no problems', async (t) => {
     replicatedSpec(1, { image: 'exit=500', TaskTemplate: { RestartPolicy: { Condition: 'none' } } }),
   )
   await c.create(
+    'setup',
+    replicatedSpec(1, { image: 'exit=15000', TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }),
+  )
+  await c.create(
     'pauses',
     replicatedSpec(1, { image: 'exit=500', TaskTemplate: { RestartPolicy: { Delay: nanos(400_000) } } }),
   )
@@ -77,14 +81,21 @@ t.test('services that need no running task are no problems', async (t) => {
   t.same(await listsDuring(c, 1_700), [''])
 })
 
-for (const [Condition, seconds, Mode, problem] of [
-  ['on-failure', 15, { Replicated: { Replicas: 1 } }, 'warning replicas-missing: web runs 0 of 1 replica'],
+for (const [Condition, seconds, Mode, problem, Ports = []] of [
+  [
+    'on-failure',
+    15,
+    { Replicated: { Replicas: 1 } },
+    'warning replicas-missing: web runs 0 of 1 replica',
+    [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }],
+  ],
   ['on-failure', 700, { Global: {} }, 'critical replicas-missing: web runs 0 of 3 replicas'],
   ['none', 700, { Replicated: { Replicas: 1 } }, 'warning replicas-missing: web runs 0 of 1 replica'],
 ] as const) {
   t.test(`an exit with 0 after ${seconds} s leaves a service with the condition ${Condition} short`, async (t) => {
     const TaskTemplate = { RestartPolicy: { Condition } }
-    const c = await started(t, replicatedSpec(1, { image: `exit=${seconds * 1000}`, Mode, TaskTemplate }))
+    const image = `exit=${seconds * 1000}`
+    const c = await started(t, replicatedSpec(1, { image, Mode, TaskTemplate, EndpointSpec: { Ports } }))
     await c.clock.advance(2 * HOUR_MS)
     t.same(listed(c), [problem])
     t.match(problemsOf(c), [{ Cause: /is not restarted.*exits with 0/, Advice: /One-shot work belongs in a job/ }])

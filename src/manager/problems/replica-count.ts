@@ -73,13 +73,15 @@ function closedPortOf(view: StoreView, { id, spec }: Service): ClosedPort | unde
 }
 
 /**
- * Whether the slot's work is done. Servers also exit with 0, for example on SIGTERM, so that exit code counts only if a spec says that the
- * task is meant to end.
+ * Whether the slot's work is done. Servers also exit with 0, for example on SIGTERM, so that exit code counts only if the task looks like
+ * one-shot work, or if a spec says that it is meant to end.
  */
 function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
   if (last.status.state !== 'complete' || last.status.cause?.EndedByNode || shouldRestart(service, last, slotTasks))
     return false
-  if (cronjobOf(service.spec) || (restartSettings(last.spec).condition === 'none' && isShortLived(last))) return true
+  const isOneShot =
+    restartSettings(last.spec).condition !== 'any' && isShortLived(last) && !service.spec.EndpointSpec?.Ports?.length
+  if (isOneShot || cronjobOf(service.spec)) return true
   return awaitedToComplete(view.list('service')).has(service.spec.Name ?? '')
 }
 

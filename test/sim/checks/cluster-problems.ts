@@ -134,11 +134,11 @@ function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJs
   return wanted === undefined ? tasks.some(({ nodeId }) => !running.has(nodeId)) : running.size < wanted
 }
 
-/** Tasks that complete under another restart condition than `on-failure`, and tasks whose volume is moving, may be absent by design. */
+/** A task may be absent by design if its volume is moving, or if it has completed and is no server with a port and `on-failure`. */
 function isShort(store: StoreView, service: Service): boolean {
   const { id, spec, schedule, jobStatus } = service
-  const mayBeDone = ({ status, spec }: Task): boolean =>
-    status.state === 'complete' && spec.RestartPolicy?.Condition !== 'on-failure'
+  const mayBeDone = ({ status, spec: { RestartPolicy } }: Task): boolean =>
+    status.state === 'complete' && !(RestartPolicy?.Condition === 'on-failure' && spec.EndpointSpec?.Ports?.length)
   if (schedule || jobStatus?.isIdle || store.tasksOfService(id).some(mayBeDone)) return false
   if (store.volumesOfService(spec.Name ?? '').some(({ move }) => move)) return false
   return runningPlaces(store, service).size < (spec.Mode?.Replicated?.Replicas ?? 0)
