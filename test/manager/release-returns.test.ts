@@ -104,6 +104,38 @@ t.test('half of a release that a change by hand has overtaken is no good release
   t.equal((await third.untilRelease(5)).state, 'live', 'the whole release, completed by hand, is good')
 })
 
+for (const isOver of [true, false]) {
+  t.test(
+    `a stack is good again when the services that never started are removed (release over: ${isOver})`,
+    async (t) => {
+      const shop = await ReleasedStack.start(t)
+      const { release } = await shop.submit(stack({ web: 'ok', bad: 'missing', worse: 'missing' }))
+      await (isOver ? shop.endOf(release) : shop.pass(100))
+      for (const name of ['bad', 'worse']) {
+        const { id, meta } = shop.service(name)
+        await shop.cluster.write([{ kind: 'remove', objectKind: 'service', id, expectedVersion: meta.version }])
+      }
+      await shop.pass(60_000)
+      t.same(shop.summary.slice(1), ['2 change live'])
+      await shop.cluster.scale(shop.service('web').id, 3)
+      t.equal((await shop.untilRelease(3)).state, 'live')
+    },
+  )
+}
+
+t.test('a one-shot service for which nobody waits is live when it has completed, also after a change', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const deploy = async (image: string): Promise<string> => {
+    const setup = shopService('setup', image, { TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } })
+    return (await shop.deploy([setup, ...stack({ web: 'ok' })])).state
+  }
+  for (const image of ['exit-100', 'exit-200', 'exit-200']) t.equal(await deploy(image), 'live', image)
+  t.equal(await deploy('crash-100'), 'failed')
+  t.equal(await deploy('exit-300'), 'live', 'a repair')
+  t.equal(await deploy('ok'), 'live')
+  t.equal(await deploy('exit-400'), 'failed', 'a server whose new version exits with 0 is broken')
+})
+
 t.test('a rollback that has undone a scale is not undone by the next one', async (t) => {
   const shop = await ReleasedStack.start(t)
   await shop.deploy(stack({ web: 'ok' }))

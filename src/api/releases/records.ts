@@ -44,6 +44,8 @@ export interface ReleaseStep {
   readonly hasTooMany5xx?: true
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
+  /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */
+  readonly hasCreated?: true
   /** The step failed because the release timed out. */
   readonly timedOut?: true
   /** the task whose output explains the failure */

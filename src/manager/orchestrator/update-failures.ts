@@ -19,7 +19,7 @@ import {
   restartSettings,
   type UpdateSettings,
 } from '../tasks/service-settings.ts'
-import { dueMs, isDown, isLive, isRunning, isStarting, type StandingSlot, slotKey } from '../tasks/slots.ts'
+import { dueMs, isDown, isLive, isRunning, isStarting, newest, type StandingSlot, slotKey } from '../tasks/slots.ts'
 import { isUnderWay, progressOf } from '../tasks/update-run.ts'
 import { hasNoNode, isPrepared } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -68,7 +68,7 @@ function withFailure(
   const failure = { taskId: task.id, slot: slotKey(task) }
   if (failedTaskIds.includes(task.id) || failedSlots.includes(failure.slot) || lateFailure?.taskId === task.id)
     return progress
-  if (task.status.state === 'complete' && plan.isMigration) return progress
+  if (task.status.state === 'complete' && (plan.isMigration || isOneShot(plan, task))) return progress
   if (isMadeBy(progress, task) && endedEarly(task, monitorMs, plan.nowMs)) return counting(progress, failure)
   if (task.status.state === 'complete' && exitsOnPurpose(plan)) return progress
   if (lateFailure) return counting(counting(progress, failure), lateFailure)
@@ -95,6 +95,17 @@ function endedEarly({ settledAt, status }: Task, monitorMs: number, nowMs: numbe
   if (settledAt === undefined) return true
   const settledMs = parseTime(settledAt)
   return Math.min(nowMs, Math.max(settledMs, parseTime(status.timestamp))) - settledMs <= monitorMs
+}
+
+/**
+ * Whether the task is one-shot work, which may complete within the monitor period. The restart condition alone does not tell, because a
+ * broken version of a server may exit with 0 too. So the previous version must have ended by itself too, or be failing.
+ */
+function isOneShot(plan: ServicePlan, task: Task): boolean {
+  if (restartSettings(task.spec).condition === 'any') return false
+  const old = plan.storedTasks().filter((one) => one.specVersion !== task.specVersion)
+  const last = newest(old.filter((one) => slotKey(one) === slotKey(task)))
+  return last !== undefined && (hasFailed(last) || Boolean(last.failures)) && !old.some(serves)
 }
 
 /** Whether exiting with code 0 is normal for the service: its restart policy implies it, or the previous version did the same. */

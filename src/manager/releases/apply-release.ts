@@ -10,7 +10,7 @@ import { type Decision, NOTHING, type ReconcileContext } from '../loop/controlle
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
-import { evaluateSteps, lateStep, type Observation, overtakingChange } from './evaluate-steps.ts'
+import { evaluateSteps, lateStep, notingCreation, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { releasedServices } from './history.ts'
 import { overtaken } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
@@ -57,7 +57,8 @@ export function applyRelease(
   // it is applied never resumes.
   const isCut = (step: ReleaseStep): boolean =>
     isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
-  const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step)))
+  const cut = next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step))
+  const steps = shortened(cut.map((step) => notingCreation(observation, step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return startAutomaticRollback(view, ended({ ...release, steps }, 'failed', nowMs), target, context)

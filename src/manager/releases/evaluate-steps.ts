@@ -96,6 +96,12 @@ export function lateStep({ view, services }: Observation, step: ReleaseStep, rea
   return { ...inState(step, 'failed', reason), timedOut: true, ...(task && { taskId: task.id }) }
 }
 
+/** The state `failed` does not tell whether the step has created its service, so note that while the service exists. */
+export function notingCreation({ services }: Observation, step: ReleaseStep): ReleaseStep {
+  const hasCreated = step.action === 'create' && step.state === 'failed' && services.has(step.service)
+  return hasCreated ? { ...step, hasCreated } : step
+}
+
 export function inState(
   { reason: _reason, taskId: _task, timedOut: _timedOut, ...step }: ReleaseStep,
   state: ReleaseStep['state'],

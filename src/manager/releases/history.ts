@@ -2,6 +2,7 @@
 
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { isScoped } from '../rbac/scoped-view.ts'
@@ -77,4 +78,9 @@ export function isInPlace(view: StoreView, release: Release): boolean {
       return service !== undefined && differenceOf(service, revision) === 'none'
     })
   )
+}
+
+/** Whether the step is to create its service and has not done so. Otherwise a missing service was removed by somebody else. */
+export function hasYetToCreate({ action, state, hasCreated }: ReleaseStep): boolean {
+  return action === 'create' && (state === 'waiting' || (state === 'failed' && !hasCreated))
 }

@@ -6,7 +6,14 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { type Difference, differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
+import {
+  type Difference,
+  differenceOf,
+  hasRolledBackItself,
+  hasYetToCreate,
+  releasedServices,
+  revisionsIn,
+} from './history.ts'
 import type { Draft } from './new-release.ts'
 
 /** The kind of change for each changed service, by service name. */
@@ -54,7 +61,8 @@ function changesSince(view: StoreView, release: Release, services: ReadonlyMap<s
     if (change !== 'none') changes.set(name, change)
   }
   for (const name of revisions.keys()) {
-    if (!services.has(name) && !(isOpen(name) && steps.get(name)?.action === 'create')) changes.set(name, 'remove')
+    const step = steps.get(name)
+    if (!services.has(name) && !(step && hasYetToCreate(step))) changes.set(name, 'remove')
   }
   return changes
 }

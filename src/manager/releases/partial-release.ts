@@ -4,7 +4,7 @@
 import type { Release } from '../../api/objects.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { differenceOf, lastGood, releasedServices, revisionsIn } from './history.ts'
+import { differenceOf, hasYetToCreate, lastGood, releasedServices, revisionsIn } from './history.ts'
 
 const MAX_NAMED = 3
 
@@ -22,9 +22,10 @@ export function partialRelease(view: StoreView, stack: string): string | undefin
   const named = last.steps.filter(({ action }) => action !== 'remove')
   const hasBegun = named.some(({ service }) => isAsIn(last, service) && !isAsIn(lastGood(history), service))
   // Find the services that lack the release's change. One that a user has given a new spec since the release failed counts as repaired.
-  const lacking = named.filter(({ service, action, state }) => {
+  const lacking = named.filter((step) => {
+    const { service, action, state } = step
     if (action === 'keep' || isAsIn(last, service)) return false
-    if (!services.has(service)) return action === 'create' && state !== 'applied' && state !== 'done'
+    if (!services.has(service)) return hasYetToCreate(step)
     return (last.state === 'overtaken' && state === 'waiting') || earlier.some((one) => isAsIn(one, service))
   })
   if (!hasBegun || lacking.length === 0) return undefined
