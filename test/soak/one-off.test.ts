@@ -185,11 +185,13 @@ t.test("a volume's single writer is respected, and a stopped service lends its d
     `--constraint-rm=node.hostname==${other.name}`,
     'shop_files',
   )
-  const first = await started([...SWARMCTL, 'run', 'shop_files', 'sh', '-c', 'cat /data/row; sleep 600'])
+  const script = 'trap "echo bye; exit" TERM; cat /data/row; sleep 600 & wait'
+  const first = await started([...SWARMCTL, 'run', 'shop_files', 'sh', '-c', script])
   await waitFor('it reads the data', async () => first.output().includes('mine'), DEADLINE_MS)
   t.match(await sh('shop_files', 'true'), { code: 125, stderr: /which is shop_files-run-\w+: wait until/ })
   first.child.kill('SIGINT')
   t.equal(await first.code, 130)
+  t.match(first.output(), /bye\n$/)
   t.ok(await nothingLeft())
 })
 

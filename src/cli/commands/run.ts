@@ -41,15 +41,37 @@ async function run(context: Context, flags: Flags, operands: readonly string[]):
   })
   const over = new AbortController()
   const running: Run = { ...streams, client, context, path: `/swarmd/one-offs/${id}`, signal: over.signal }
+  const ended = runToEnd(running)
+  const closed = closedOutput(context)
+  let removal: Promise<boolean> | undefined
   try {
-    await Promise.race([runToEnd(running), renewLease(running), interruption(running)])
+    const exitCode = await Promise.race([ended, renewLease(running), closed, nextSignal(running)])
+    if (exitCode === undefined) return
+    const impatience = nextSignal(running)
+    removal = remove(running, id)
+    // The removal stops the container. Show what the command prints until then.
+    if (await removal)
+      await Promise.race([
+        ended.catch(ignoreCliError),
+        impatience,
+        closed,
+        sleep(context.clock, TIMEOUT_MS, over.signal),
+      ])
+    throw new CliError('', exitCode)
   } finally {
     over.abort()
-    // If this request fails, the lease expires.
-    await withinTime(context.clock, REMOVAL_MS, undefined, (signal) =>
-      client.text('DELETE', `/services/${id}`, { signal }),
-    ).catch(ignoreCliError)
+    await (removal ?? remove(running, id))
   }
+}
+
+/** Removes the job, and returns whether that has worked. If not, the lease expires. */
+function remove({ client, context }: Run, id: string): Promise<boolean> {
+  return withinTime(context.clock, REMOVAL_MS, undefined, (signal) =>
+    client.text('DELETE', `/services/${id}`, { signal }),
+  ).then(
+    () => true,
+    (error) => ignoreCliError(error) ?? false,
+  )
 }
 
 async function create(client: ApiClient, service: string, body: OneOffRequest): Promise<string> {
@@ -154,15 +176,20 @@ function throwIfRefused(error: unknown): undefined {
   return ignoreCliError(error)
 }
 
-/** Rejects when the process gets a signal or its output is closed, so that the container is removed before the process ends. */
-function interruption({ context, signal }: Run): Promise<never> {
-  return new Promise((_resolve, reject) => {
+/** Resolves with the exit code for the next signal. That signal does not end the process, so that the container can be removed first. */
+function nextSignal({ signal }: Run): Promise<number> {
+  return new Promise((resolve) => {
     for (const [name, exitCode] of Object.entries(SIGNAL_CODES)) {
-      const stop = (): void => reject(new CliError('', exitCode))
+      const stop = (): void => resolve(exitCode)
       process.once(name, stop)
       signal.addEventListener('abort', () => process.off(name, stop))
     }
-    for (const output of [context.stdout, context.stderr])
+  })
+}
+
+function closedOutput({ stdout, stderr }: Context): Promise<never> {
+  return new Promise((_resolve, reject) => {
+    for (const output of [stdout, stderr])
       output.once('error', (error) => reject(errorCode(error) === 'EPIPE' ? new CliError('', BROKEN_PIPE) : error))
   })
 }
