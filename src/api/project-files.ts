@@ -8,6 +8,10 @@ import type { ContainerSpec, SecretReference } from './spec.ts'
 
 /** Label of a secret that holds a part of a pack: the path of the file or folder in its project. */
 export const PROJECT_PATH_LABEL = 'io.swarmctl.project-path'
+/** Label of a volume that was filled with data: the path of that data in its project. */
+export const FILLED_FROM_LABEL = 'io.swarmctl.filled-from'
+/** The first major version of the Docker Engine that mounts a part of a volume. */
+export const SUBPATH_ENGINE = 26
 export const PART_BYTES = MAX_SECRET_BYTES - 1
 
 const MOST_PARTS = Math.ceil(LIMITS.projectMountBytes / PART_BYTES)

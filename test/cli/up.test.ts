@@ -1,68 +1,13 @@
 // `swarmctl up` and `down` with swarmd's API and a real store. No orchestrator runs, so the tests look at the specs.
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
-import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { packedMounts } from '../../src/api/project-files.ts'
 import { expandText } from '../../src/api/task-template.ts'
-import { deployedProject } from '../../src/cli/commands/up/deployed-project.ts'
-import { loadProject } from '../../src/cli/commands/up/load-project.ts'
-import { mountsText } from '../../src/cli/commands/up/mounts-text.ts'
 import { anonymousVolume, folderVolume } from '../../src/cli/commands/up/volume-names.ts'
-import { ask } from '../support/api-client.ts'
-import { serveApi } from '../support/served-api.ts'
-import { swarmctl } from './compose-run.ts'
-
-type Files = Readonly<Record<string, string>>
-
-/** A project in the folder `My.Shop`, which becomes the working directory. A name that ends in a slash is a folder. */
-async function project(test: Pick<typeof t, 'teardown'>, files: Files) {
-  const before = process.cwd()
-  const { folder, socket, cluster } = await serveApi(test)
-  test.teardown(() => process.chdir(before))
-  await ask(socket, 'POST', '/swarm/init', {
-    body: { ListenAddr: '127.0.0.1:2377', Spec: { Labels: { 'io.swarmctl.volumes': 'stay' } } },
-  })
-  await ask(socket, 'POST', '/networks/create', { body: { Name: 'ingress', Driver: 'overlay', Ingress: true } })
-  const root = join(folder, 'My.Shop')
-  const write = (more: Files): void => {
-    for (const [name, text] of Object.entries(more)) {
-      mkdirSync(dirname(join(root, `${name}x`)), { recursive: true })
-      if (!name.endsWith('/')) writeFileSync(join(root, name), text)
-    }
-  }
-  write(files)
-  process.chdir(root)
-  const environment = { HOME: folder, DOCKER_HOST: `unix://${socket}` }
-  const spec = (name: string) => cluster.store.byName('service', name)!.spec
-  return {
-    root,
-    write,
-    spec,
-    store: cluster.store,
-    /** The table of mounts, without a plan: only a real node can take the folders that a plan would fill. */
-    mounts: () => {
-      const files = [{ name: 'compose.yaml', text: readFileSync('compose.yaml', 'utf8') }]
-      const settings = { directory: root, environment, envFiles: [], isProject: true }
-      const deployed = deployedProject(
-        'myshop',
-        cluster.store.list('service').map((service) => service.spec),
-        [],
-      )
-      const { paths, warnings } = loadProject({ name: 'myshop', files, settings }, deployed)
-      return { table: mountsText('myshop', paths, []), warnings }
-    },
-    container: (name: string) => spec(name).TaskTemplate!.ContainerSpec!,
-    names: () =>
-      cluster.store
-        .list('service')
-        .map((service) => service.spec.Name ?? '')
-        .sort(),
-    run: (...words: readonly string[]) => swarmctl(words, environment),
-    up: (...flags: readonly string[]) => swarmctl(['up', '-d', '--resolve-image', 'never', ...flags], environment),
-  }
-}
+import { type Files, project } from './up-project.ts'
 
 const WEB = 'services:\n  web: {image: nginx}\n'
 const mounting = (...mounts: readonly string[]): string =>
@@ -220,7 +165,7 @@ t.test('a path changes its kind only if the user says so', async (t) => {
   write({ 'compose.yaml': mounting('./data:/data:ro', './conf:/conf:ro'), 'data/a': 'a' })
   t.same(kindsIn(mounts().table), { './conf': 'files', './data': 'data' })
   write({ 'compose.yaml': mounting('./data/inner:/inner', './conf:/conf:ro') })
-  t.match((await up('--dry-run')).stdout, /inner in volume myshop_dir-data\n/)
+  t.match(mounts().table, /inner in volume myshop_dir-data\n/)
   write({ 'compose.yaml': mounting('./conf:/conf') })
   t.match(await up(), { exitCode: 1, stderr: /is files that travel.*would now be data.*"\.\/conf": files/s })
   rmSync(join(root, 'conf'), { recursive: true })

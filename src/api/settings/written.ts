@@ -1,7 +1,7 @@
 // The labels and driver options that swarmd and swarmctl write themselves.
 
 import { LEVELS } from '../feature-levels.ts'
-import { PROJECT_PATH_LABEL } from '../project-files.ts'
+import { FILLED_FROM_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
 import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
 import { VERSION_OF_LABEL } from '../stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
@@ -28,6 +28,14 @@ export const WRITTEN: readonly Setting[] = [
       writer: 'swarmctl',
     }),
   ),
+  row({
+    label: FILLED_FROM_LABEL,
+    scopes: ['volume'],
+    help: 'the path of a project from which `up` has filled the volume',
+    format: ANY_TEXT,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
   row({
     label: PROJECT_PATH_LABEL,
     scopes: ['secret'],

@@ -34,10 +34,19 @@ const MOUNT_KINDS = ['files', 'data', 'node'] as const
 export type MountKind = (typeof MOUNT_KINDS)[number]
 
 /** Reads `x-swarmctl.mounts`: the kinds that the user has chosen, by path. */
-export function chosenMountKinds({ extensions }: ComposeModel): ReadonlyMap<string, MountKind> {
+export function chosenMountKinds(model: ComposeModel): ReadonlyMap<string, MountKind> {
+  return settingByPath(model, 'mounts')
+}
+
+/** Reads `x-swarmctl.volumes`: the volumes that the user has chosen, by path and without the stack's name. */
+export function chosenVolumes(model: ComposeModel): ReadonlyMap<string, string> {
+  return settingByPath(model, 'volumes')
+}
+
+function settingByPath<T>({ extensions }: ComposeModel, name: 'mounts' | 'volumes'): ReadonlyMap<string, T> {
   const settings = extensions?.get(SETTINGS_KEY)
-  const mounts: unknown = settings instanceof Map ? settings.get('mounts') : undefined
-  return mounts instanceof Map ? mounts : new Map()
+  const values: unknown = settings instanceof Map ? settings.get(name) : undefined
+  return values instanceof Map ? values : new Map()
 }
 
 const external = choice(bool, map({ name: text }, extensible))
@@ -150,6 +159,10 @@ export const fileShape: MapShape = map(
           mounts: applied(
             dict({ kind: 'scalar', types: ['string'], oneOf: MOUNT_KINDS }, /^.+$/),
             'for `up`: [what a mounted path counts as](projects.md#mounts)',
+          ),
+          volumes: applied(
+            dict({ kind: 'scalar', types: ['string'] }, /^.+$/),
+            'for `up`: [the volume of a mounted path](projects.md#a-service-keeps-its-data)',
           ),
         },
         nullable,

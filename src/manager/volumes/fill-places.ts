@@ -4,6 +4,7 @@
 import { type DataMount, dataMounts } from '../../api/data-mounts.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
+import { SUBPATH_ENGINE } from '../../api/project-files.ts'
 import { networkOwnerName } from '../../api/service-labels.ts'
 import type { VolumeFillJson } from '../../api/volumes/json.ts'
 import { labelledToStay, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
@@ -18,9 +19,6 @@ import { unheardNodes } from './history.ts'
 import { nodeObstacle } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
 import { unheardText } from './wait-texts.ts'
-
-/** The first major version of the Docker Engine that mounts a part of a volume. */
-const SUBPATH_ENGINE = 26
 
 /** A service with the volumes of its first replica. */
 interface User {

@@ -26,6 +26,11 @@ export const upCommand: Command = {
     ...projectFlags,
     detachFlag,
     { name: 'dry-run', type: switchType, help: 'Show the plan, and build and change nothing' },
+    {
+      name: 'leave-volume',
+      type: listType,
+      help: 'Let a service go on without the data of this volume, which is kept',
+    },
     { name: 'profile', type: listType, help: 'Run the services of this profile too ("*" for all)' },
     quietFlag('Suppress progress output'),
     { ...resolveImageFlag, shownDefault: '"changed"' },

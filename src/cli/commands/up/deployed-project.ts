@@ -7,22 +7,24 @@ import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { anyOf } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { Deployed } from './mounted-paths.ts'
 
 /** @throws {CliError} if the daemon is a Docker Engine, which has neither releases nor volumes that follow their tasks */
-export async function volumeNames(client: ApiClient, stack: string): Promise<readonly string[]> {
-  const filters = { name: anyOf([scopedName(stack, '')]) }
-  const volumes = await orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { filters }))
+export async function clusterVolumes(client: ApiClient): Promise<readonly VolumeJson[]> {
+  const volumes = await orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes'))
   if (!volumes) throw new CliError(`${PROGRAM} up needs a current swarmd: upgrade it, or use ${PROGRAM} stack deploy`)
-  return volumes.map(({ Name }) => Name)
+  return volumes
 }
 
-export function deployedProject(stack: string, specs: readonly ServiceSpec[], volumes: readonly string[]): Deployed {
+export function deployedProject(
+  stack: string,
+  specs: readonly ServiceSpec[],
+  volumes: readonly VolumeJson[],
+): Deployed {
   const containers = new Map(specs.map(({ Name, TaskTemplate }) => [Name, TaskTemplate?.ContainerSpec ?? {}]))
   const mounted = [...containers.values()].flatMap(({ Mounts = [] }) => Mounts.map(({ Source }) => Source))
-  const known = new Set([...volumes, ...mounted])
+  const known = new Set([...volumes.map(({ Name }) => Name), ...mounted])
   return {
     hasVolume: (volume) => known.has(scopedName(stack, volume)),
     kindAt: (service, target) => {

@@ -3,13 +3,15 @@
 
 import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, join, posix, relative, resolve, sep } from 'node:path'
+import { isVolumeName } from '../../../api/data-mounts.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
-import { chosenMountKinds, type MountKind } from '../../compose/compose-keys.ts'
+import { chosenMountKinds, chosenVolumes, type MountKind } from '../../compose/compose-keys.ts'
 import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
 import { ComposeError } from '../../compose/node.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
 import { fileVolume, folderVolume } from './volume-names.ts'
 
@@ -34,8 +36,18 @@ export interface PathUse {
 }
 
 export interface MountedPath extends Verdict, Omit<Source, 'isLocal'> {
+  /** whether the user has set the kind */
+  readonly isChosen: boolean
   /** For data: the volume, without the stack's name. It is that of a folder around the path, if that folder is data too. */
-  readonly volume?: { readonly name: string; readonly folder: string }
+  readonly volume?: PathVolume
+}
+
+interface PathVolume {
+  readonly name: string
+  readonly folder: string
+  readonly isNew: boolean
+  /** whether `x-swarmctl.volumes` names it */
+  readonly isNamed: boolean
 }
 
 interface Source {
@@ -57,6 +69,8 @@ export function mountedPaths(
   warn: (text: string) => void,
 ): readonly MountedPath[] {
   const chosen = new Map([...chosenMountKinds(model)].map(([name, kind]) => [pathOf(name, project), kind]))
+  const named = namedVolumes(model, project)
+  for (const path of named.keys()) if (!chosen.has(path)) chosen.set(path, 'data')
   const sources = sourcesOf(model, project, chosen).map(
     (source): Source =>
       source.found === 'nothing' && deployed.hasVolume(fileVolume(source.name))
@@ -73,7 +87,7 @@ export function mountedPaths(
   const verdictOf = (source: Source, overlapsData: boolean): Verdict => {
     const { path, found, isLocal } = source
     const kind = chosen.get(path)
-    if (kind) return { kind, reason: 'set in x-swarmctl.mounts' }
+    if (kind) return { kind, reason: `set in x-swarmctl.${kind === 'data' && named.has(path) ? 'volumes' : 'mounts'}` }
     if (!isLocal) return { kind: 'node', reason: 'an absolute path' }
     const writableAt = writableTargets(source)
     const verdict = mountKind({ path, found, writableAt, isBuildContext: contexts.has(path), overlapsData })
@@ -86,10 +100,20 @@ export function mountedPaths(
     const verdict = verdictOf(source, overlapsData)
     if (verdict.kind !== 'node') checkSource(source, chosen.get(source.path), project, deployed)
     if (!chosen.has(source.path)) refuseChange(source, verdict, deployed)
-    return { ...source, ...verdict }
+    return { ...source, ...verdict, isChosen: chosen.has(source.path) }
   })
   const data = new Map(judged.filter(({ kind }) => kind === 'data').map(({ path, name }) => [path, name]))
-  return judged.map((one) => (one.kind === 'data' ? { ...one, volume: volumeOf(one, data, project, deployed) } : one))
+  return judged.map((one) =>
+    one.kind === 'data' ? { ...one, volume: volumeOf(one, { data, named }, project, deployed) } : one,
+  )
+}
+
+function namedVolumes(model: ComposeModel, project: Project): ReadonlyMap<string, string> {
+  const entries = [...chosenVolumes(model)].map(([name, volume]) => {
+    if (isVolumeName(volume)) return [pathOf(name, project), volume] as const
+    throw new CliError(`x-swarmctl.volumes: ${quote(volume)} is no name of a volume: use one such as dir-pgdata`)
+  })
+  return new Map(entries)
 }
 
 function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<string, MountKind>): readonly Source[] {
@@ -193,29 +217,36 @@ function refuseChange({ name, uses }: Source, { kind, reason }: Verdict, deploye
 /**
  * Data stays in the volume that it is in: the path's own, or that of the nearest folder around it. New data goes into the volume of the
  * outermost data folder, so that both mounts show the same files.
- * @param data the names of all paths that are data
+ * `data` has the names of all paths that are data, and `named` the volumes that the user has chosen.
  */
 function volumeOf(
   source: Source,
-  data: ReadonlyMap<string, string>,
+  { data, named }: Readonly<Record<'data' | 'named', ReadonlyMap<string, string>>>,
   project: Project,
   deployed: Deployed,
-): NonNullable<MountedPath['volume']> {
+): PathVolume {
   const { path, name } = source
   const around = [{ name: ownVolume(source), folder: path }]
   for (let folder = dirname(path); folder !== dirname(folder); folder = dirname(folder))
     around.push({ name: folderVolume(data.get(folder) ?? nameOf(folder, project, name.startsWith('~'))), folder })
-  return around.find((one) => deployed.hasVolume(one.name)) ?? around.findLast(({ folder }) => data.has(folder))!
+  const volumes = around.map(({ name: usual, folder }): PathVolume => {
+    const volume = named.get(folder) ?? usual
+    return { name: volume, folder, isNew: !deployed.hasVolume(volume), isNamed: named.has(folder) }
+  })
+  return volumes.find(({ isNew, isNamed }) => isNamed || !isNew) ?? volumes.findLast(({ folder }) => data.has(folder))!
 }
 
-function ownVolume({ name, found }: Source): string {
-  return found === 'file' || found === 'empty file' ? fileVolume(name) : folderVolume(name)
+function ownVolume(source: Source): string {
+  return isFile(source) ? fileVolume(source.name) : folderVolume(source.name)
 }
+
+export const isFile = ({ found }: Pick<Source, 'found'>): boolean => found === 'file' || found === 'empty file'
+export const hasContents = ({ found }: Pick<Source, 'found'>): boolean => found === 'file' || found === 'folder'
 
 /** `${PWD}/data` is a path of the project too. Every path would be one if the project lay in `/`. */
 export function isOfProject(root: string, path: string): boolean {
   return root !== dirname(root) && isWithin(root, path)
 }
 
-const isInside = (folder: string, path: string): boolean => path !== folder && path.startsWith(join(folder, sep))
+export const isInside = (folder: string, path: string): boolean => path !== folder && path.startsWith(join(folder, sep))
 const isWithin = (folder: string, path: string): boolean => path === folder || isInside(folder, path)

@@ -4,7 +4,7 @@ import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
 import type { DataFolder } from '../stack/fill-volumes.ts'
-import type { MountedPath } from './mounted-paths.ts'
+import { hasContents, type MountedPath } from './mounted-paths.ts'
 import { subpathOf } from './project-volumes.ts'
 
 /** @param fills the volumes that this deployment fills */
@@ -24,7 +24,10 @@ function effect(stack: string, path: MountedPath, fills: readonly DataFolder[]):
     return `travels with the release${isWritable ? '; what a task writes ends with it' : ''}`
   }
   const name = scopedName(stack, volume.name)
-  if (volume.folder !== path.path) return `${printable(subpathOf(path))} in volume ${name}`
+  const startsEmpty = volume.isNew && !hasContents(path)
+  if (volume.folder !== path.path)
+    return `${printable(subpathOf(path))} in volume ${name}${startsEmpty ? '; starts empty' : ''}`
+  if (startsEmpty) return `volume ${name} is new, and starts empty`
   if (fills.some((fill) => fill.volume === name)) return `volume ${name}, filled once from here`
   return `volume ${name}; edits here do not reach it`
 }

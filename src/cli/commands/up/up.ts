@@ -22,11 +22,14 @@ import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { releaseFlags } from '../stack/release/release-flags.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
-import { deployedProject, volumeNames } from './deployed-project.ts'
+import { refuseDataSwitch } from './data-switches.ts'
+import { clusterVolumes, deployedProject } from './deployed-project.ts'
+import { newVolumesText, unfilledWarnings, withFillLabels } from './empty-volumes.ts'
 import { findProject } from './find-project.ts'
 import { loadProject } from './load-project.ts'
-import type { Deployed, MountedPath } from './mounted-paths.ts'
+import type { MountedPath } from './mounted-paths.ts'
 import { mountsText } from './mounts-text.ts'
+import { requireSubpathEngines } from './subpath-engines.ts'
 
 /** Stands in the plan for an image that has never been built. */
 const NO_FINGERPRINT = '0'.repeat(25)
@@ -39,8 +42,8 @@ export async function up(context: Context, given: Flags): Promise<void> {
   const client = await context.client()
   await requireManager(client)
   const current = (await stackServices(client, stack)).map(({ Spec }) => Spec)
-  const deployed = deployedProject(stack, current, await volumeNames(client, stack))
-  const { model, paths, warnings } = loadProject(project, deployed)
+  const volumes = await clusterVolumes(client)
+  const { model, paths, warnings } = loadProject(project, deployedProject(stack, current, volumes))
   if (model.services.size === 0) throw new CliError('no service is selected: add one, or enable one with --profile')
   const unbuilt = isDryRun ? servicesWith(stack, model, ({ build }) => build !== undefined) : []
   const flags = deployFlags(given)
@@ -60,9 +63,13 @@ export async function up(context: Context, given: Flags): Promise<void> {
         : servicesWith(stack, model, ({ pull_policy }) => pull_policy === 'always'),
     }),
   })
-  if (!isDryRun) createInnerFolders(paths, deployed)
-  const fills = await planFills(client, prepared.desired, dataFolders(stack, paths))
-  context.stdout.write(mountsText(stack, paths, fills))
+  const change = { stack, paths, wanted: prepared.desired.services.map(({ Spec }) => Spec), current, volumes }
+  refuseDataSwitch(change, given.list('leave-volume'))
+  await requireSubpathEngines(client, change)
+  if (!isDryRun) createInnerFolders(paths)
+  const fills = withFillLabels(change, await planFills(client, prepared.desired, dataFolders(stack, paths)))
+  context.stdout.write(mountsText(stack, paths, fills) + newVolumesText(change))
+  for (const text of unfilledWarnings(change)) context.stderr.write(`${text}\n`)
   if (isDryRun) {
     await reviewPlan(context, prepared)
     context.stdout.write(planText(prepared.plan))
@@ -152,9 +159,9 @@ function dataFolders(stack: string, paths: readonly MountedPath[]): readonly Dat
 }
 
 /** The engine mounts a folder inside a volume only if it exists. Compose creates such folders in the project too. */
-function createInnerFolders(paths: readonly MountedPath[], deployed: Deployed): void {
+function createInnerFolders(paths: readonly MountedPath[]): void {
   for (const { path, name, found, volume } of paths) {
-    if (found !== 'nothing' || !volume || volume.folder === path || deployed.hasVolume(volume.name)) continue
+    if (found !== 'nothing' || !volume || volume.folder === path || !volume.isNew) continue
     try {
       mkdirSync(path, { recursive: true })
     } catch (error) {

@@ -20,6 +20,17 @@ export function anonymousVolume(service: string, target: string): string {
   return `anon-${dotted([service, ...target.split('/').filter(Boolean)].join('/'))}.{{.Task.Slot}}`
 }
 
+/** The name that the volume of a mount has for the first replica. */
+export function firstVolumeName(source: string): string {
+  return source.replaceAll('{{.Task.Slot}}', '1')
+}
+
+/** Whether a volume, without the stack's name, is named after a path inside the folder. In doubt it is. */
+export function isVolumeInside(folder: string, volume: string): boolean {
+  const start = (folder.match(/[\w-]+/g) ?? []).map((word) => `${word}.`).join('')
+  return volume.startsWith(`dir-${start}`) || volume.startsWith(`file-${start}`)
+}
+
 function dotted(path: string): string {
   const words = path.match(/[\w-]+/g) ?? []
   if (words.join('/') === path && path.length <= MOST_CHARACTERS) return words.join('.')

@@ -1,0 +1,179 @@
+// `swarmctl up` does not leave a service on old or empty data without a word. No node runs, so the tests write the volumes' records.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
+
+import { join } from 'node:path'
+import t from 'tap'
+import type { Labels } from '../../src/api/spec.ts'
+import { deployedProject } from '../../src/cli/commands/up/deployed-project.ts'
+import { withFillLabels } from '../../src/cli/commands/up/empty-volumes.ts'
+import { loadProject } from '../../src/cli/commands/up/load-project.ts'
+import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { aNode } from '../support/objects.ts'
+import { type Files, project } from './up-project.ts'
+
+const service = (name: string, ...mounts: readonly string[]): string =>
+  `  ${name}: {image: db, volumes: ${JSON.stringify(mounts)}}\n`
+const db = (...mounts: readonly string[]): string => `services:\n${service('db', ...mounts)}volumes: {named: {}}\n`
+const FILLED = { 'io.swarmctl.filled-from': './pg' }
+
+/** A project that is deployed from `compose`. `used` records that the service db has used a volume on the node n1. */
+async function deployed(test: Pick<typeof t, 'teardown' | 'equal'>, compose: string, files: Files = {}, engine = '26.1.0') {
+  const made = await project(test, { 'compose.yaml': compose, ...files })
+  const node = aNode('n1', { description: { Hostname: 'n1', Engine: { EngineVersion: engine } } })
+  made.cluster.apply([{ kind: 'create', object: node }])
+  const first = await made.up()
+  test.equal(first.exitCode, 0, first.stderr)
+  return {
+    ...made,
+    first,
+    source: () => made.container('myshop_db').Mounts?.[0]?.Source,
+    upWith: (text: string, ...flags: readonly string[]) => {
+      made.write({ 'compose.yaml': text })
+      return made.up(...flags)
+    },
+    used: (name: string, usedAt = '2026-01-01T10:00:00Z', Labels: Labels = FILLED) => {
+      const slots = [{ service: 'myshop_db', serviceId: '', slot: 1, since: usedAt }]
+      const spec = { Name: `myshop_${name}`, Labels }
+      const object = newVolume(name, { spec, nodeId: 'n1', storage: 'plain', presence: 'present', slots, usedAt })
+      made.cluster.apply([{ kind: 'create', object }])
+    },
+  }
+}
+
+t.test('an absolute path that became a volume stays one in another checkout', async (t) => {
+  const { root, write, up, upWith, source, run, used } = await deployed(t, db())
+  const compose = db(`${root}/pg:/d`)
+  await upWith(compose)
+  write({ '../other/myshop/compose.yaml': compose })
+  process.chdir(join(root, '../other/myshop'))
+  const refusal = {
+    exitCode: 1,
+    stderr: /has its data in the volume myshop_dir-pg, but would now get the path \/\S+pg/,
+  }
+  t.match(await up(), refusal)
+  t.equal(source(), 'myshop_dir-pg')
+  used('dir-pg')
+  await run('down')
+  const { stderr } = await up()
+  t.match(stderr, refusal.stderr)
+  write({ '../other/myshop/compose.override.yaml': /^ {2}x-swarmctl:\n.*\n.*/m.exec(stderr)?.[0] ?? '' })
+  t.match(await up(), { exitCode: 0 }, 'the advice works as printed')
+  t.equal(source(), 'myshop_dir-pg')
+})
+
+for (const [before, after, left] of [
+  ['./pg:/d', '${DATA:-./data}:/d', 'myshop_dir-pg'],
+  ['./pg:/d', './data:/elsewhere', 'myshop_dir-pg'],
+  ['./pg:/d', 'named:/d', 'myshop_dir-pg'],
+  ['./pg:/d', '/d', 'myshop_dir-pg'],
+  ['./pg:/d', './missing:/d:ro', 'myshop_dir-pg'],
+  ['named:/d', './pg:/d/', 'myshop_named'],
+  ['/d', './pg:/d', 'myshop_anon-db.d.1'],
+  ['/srv/pg:/d', 'named:/d', '/srv/pg'],
+] as const) {
+  t.test(`${before} becomes ${after} only if the user leaves the data`, async (t) => {
+    const { upWith, up, spec } = await deployed(t, db(before))
+    const old = spec('myshop_db')
+    t.match(await upWith(db(after)), { exitCode: 1, stderr: `up --leave-volume ${left}\n\nNothing was changed.` })
+    t.match(await up('--dry-run'), { exitCode: 1 })
+    t.match(await up('--leave-volume', 'another'), { exitCode: 1 })
+    t.same(spec('myshop_db'), old)
+    t.match(await up('--leave-volume', left), { exitCode: 0 })
+    t.match(await up(), { exitCode: 0, stdout: /is unchanged/ })
+  })
+}
+
+t.test('a renamed folder keeps its volume, and is not read', async (t) => {
+  const { upWith, write, used, source } = await deployed(t, db('./pgdata:/d'))
+  used('dir-pgdata', undefined, {})
+  write({ 'pg/rows': 'old' })
+  const keeping = (volume: string): string => `${db('./pg:/d')}x-swarmctl: {volumes: {./pg: ${volume}}}`
+  t.match(await upWith(db('./pg:/d')), { exitCode: 1, stderr: '"./pg": dir-pgdata\n' })
+  t.match(await upWith(keeping('dir-typo')), { exitCode: 1, stderr: /would now get the volume myshop_dir-typo/ })
+  t.match(await upWith(keeping('a/b')), { exitCode: 1, stderr: /"a\/b" is no name of a volume/ })
+  t.match(await upWith(keeping('dir-pgdata')), { exitCode: 0, stderr: /^$/, stdout: /is unchanged/ })
+  t.equal(source(), 'myshop_dir-pgdata')
+})
+
+t.test('a mount may come, go, move, or get the kind that the user sets', async (t) => {
+  const { upWith, write } = await deployed(t, db('./pg:/d', './app:/app'))
+  write({ 'app/main': 'x' })
+  const kinds = 'x-swarmctl: {mounts: {./app: files}}'
+  for (const mounts of [['./pg:/d'], ['./pg:/d', 'named:/n'], ['./pg:/moved', 'named:/n'], ['./pg:/moved']])
+    t.match(await upWith(db(...mounts, './app:/app') + kinds), { exitCode: 0 }, mounts.join())
+})
+
+t.test('after down, a service returns to the volume that it used last', async (t) => {
+  const { upWith, run, used } = await deployed(t, db('./pg:/d'))
+  used('dir-data', '2026-01-01T09:59:50Z')
+  used('dir-ancient', '2025-01-01T00:00:00Z')
+  used('dir-pg')
+  await run('down')
+  for (const mount of ['./new:/d', './data:/d', 'named:/d'])
+    t.match(await upWith(db(mount)), { exitCode: 1, stderr: /has its data in the volume myshop_dir-pg,/ }, mount)
+  t.match(await upWith(db('./pg:/d', '/var/run/docker.sock:/s:ro')), { exitCode: 0 })
+})
+
+t.test('a folder around data with its own volume is refused, unless that data is mounted over it', async (t) => {
+  const { upWith, used, write, container } = await deployed(t, db('./data/pg:/d'))
+  used('dir-data.pg')
+  const backup = (...mounts: readonly string[]): string =>
+    `services:\n${service('db', './data/pg:/d')}${service('bk', ...mounts)}`
+  t.match(await upWith(backup('./data:/b:ro')), {
+    exitCode: 1,
+    stderr: /myshop_bk would see an old copy of .\/data\/pg in .\/data.*"\.\/data\/pg:\/b\/pg:ro"/s,
+  })
+  const lacks = { exitCode: 1, stderr: /\.\/data would lack the data of the volume myshop_dir-data.pg/ }
+  t.match(await upWith(db('./data:/wide')), lacks)
+  t.match(await upWith(backup('./data:/b:ro', './data/pg:/b/pg:ro')), { exitCode: 0 })
+  t.match(container('myshop_bk').Mounts?.[1], { Source: 'myshop_dir-data.pg', Target: '/b/pg' })
+  write({ 'data/pg/rows': 'old' })
+  t.match(await upWith(`services:\n${service('all', '.:/b:ro')}`), { exitCode: 1, stderr: /^\. would lack the data/m })
+})
+
+t.test('the plan names empty volumes, and warns of data that never reached its volume', async (t) => {
+  const { first, up, used, write } = await deployed(t, db('./pg:/d', './full:/f', 'named:/n', '/a'))
+  t.match(first.stdout, /volume myshop_dir-pg is new, and starts empty\n/)
+  t.match(first.stdout, /These volumes are new, and start empty: myshop_anon-db.a.1, myshop_named\n/)
+  used('dir-pg', undefined, {})
+  used('dir-full')
+  write({ 'pg/.gitkeep': '', 'full/rows': 'old' })
+  const { stdout, stderr } = await up()
+  t.notMatch(stdout, /empty/)
+  t.equal(stderr, '')
+  write({ 'pg/rows': 'real' })
+  t.match(await up(), {
+    exitCode: 0,
+    stderr: /^\.\/pg has data, but .* never filled .*volume rm.* myshop_dir-pg;.*\n$/,
+  })
+})
+
+t.test('a fill is recorded only if it brings data', async (t) => {
+  const { root } = await project(t, { 'pg/rows': 'real', 'bare/.gitkeep': '' })
+  const files = [{ name: 'compose.yaml', text: db('./pg:/d', './bare:/b') }]
+  const settings = { directory: root, environment: {}, envFiles: [], isProject: true }
+  const { paths } = loadProject({ name: 'myshop', files, settings }, deployedProject('myshop', [], []))
+  const place = { volume: 'v', node: 'n1', nodeId: 'n1', isFilled: false, labels: {}, slots: [] }
+  const fills = ['pg', 'bare'].map((name) => ({ ...place, path: join(root, name) }))
+  const labelled = withFillLabels({ stack: 'myshop', paths, wanted: [], current: [], volumes: [] }, fills)
+  t.strictSame(
+    labelled.map(({ labels }) => labels),
+    [FILLED, {}],
+  )
+})
+
+t.test('a part of a volume is refused before the release if its engine is too old', async (t) => {
+  const { upWith, used, container } = await deployed(t, db('./data:/d'), {}, '20.10.24')
+  used('dir-data')
+  const refusal = { exitCode: 1, stderr: /needs Docker Engine 26, but node n1 has 20.10.24/ }
+  t.match(await upWith(db('./data/pg:/d')), refusal)
+  const part = '{type: volume, source: named, target: /n, volume: {subpath: a}}'
+  t.match(await upWith(`services: {db: {image: db, volumes: ["./data:/d", ${part}]}}\nvolumes: {named: {}}`), refusal)
+  t.notOk(container('myshop_db').Mounts?.[0]?.VolumeOptions?.Subpath)
+})
+
+t.test('a part of a volume is deployed if the node of the volume has a new engine', async (t) => {
+  const { upWith, used } = await deployed(t, db('./data:/d'))
+  used('dir-data')
+  t.match(await upWith(db('./data/pg:/d')), { exitCode: 0 })
+})
