@@ -40,4 +40,5 @@ export const wantedStackDecoder = object<WantedStack>({
   Configs: always(list(payload), []),
   Services: always(list(service), []),
   Prune: always(flag, false),
+  StartEnded: flag,
 })

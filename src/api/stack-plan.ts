@@ -58,6 +58,8 @@ export interface WantedStack {
   readonly Services: readonly WantedService[]
   /** whether to remove objects of the stack that are not listed here */
   readonly Prune: boolean
+  /** as `DeployRequest.StartEnded` */
+  readonly StartEnded?: boolean
 }
 
 export type StackObjectKind = 'network' | 'secret' | 'config' | 'service'
@@ -80,8 +82,11 @@ export interface PlannedAction {
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
-  /** for services: `job` if the release runs the job again; `retry` if it retries the failed update of an unchanged service */
-  readonly Again?: 'job' | 'retry'
+  /**
+   * For services: `job` if the release runs the job again; `start` if it starts ended tasks again; `retry` if it retries the failed update
+   * of an unchanged service.
+   */
+  readonly Again?: 'job' | 'start' | 'retry'
   /** for services: the release does not change this service until the listed services are updated */
   readonly WaitsFor?: readonly string[]
   /** for services: the `pre_start` steps that the release runs first, each as its image (if it has its own) and its command */

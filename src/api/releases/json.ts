@@ -46,6 +46,8 @@ export interface DeployRequest extends ReleaseOptions {
   readonly CleanUp?: readonly string[]
   /** The specs are from a backup, so no job and no `pre_start` step runs. */
   readonly Restore?: boolean
+  /** Starts the tasks again that have ended for good, even with exit code 0, as `docker compose up` starts stopped containers. */
+  readonly StartEnded?: boolean
 }
 
 /** The body of `POST /swarmd/stacks/{name}/rollback`. */

@@ -64,6 +64,7 @@ export const deployDecoder: Decoder<DeployRequest> = object<DeployRequest>({
   Configs: payloads(configSpecDecoder),
   CleanUp: cleanUp,
   Restore: flag,
+  StartEnded: flag,
 })
 
 export const rollbackDecoder: Decoder<RollbackRequest> = object<RollbackRequest>({

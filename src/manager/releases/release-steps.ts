@@ -11,46 +11,64 @@ import { runsPreStart } from '../specs/pre-start-warnings.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { isJob } from '../tasks/service-settings.ts'
+import { isLive, isRunning } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
+import { endedTasks } from './ended-tasks.ts'
 import { differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
+
+const STAYS_ENDED = 'a task has ended, and neither its restart policy nor a rollback starts it again'
 
 export interface PlannedSteps {
   /**
-   * One step for each service. A step may be an `update` even if the spec is unchanged: it then runs a job again, or retries a service
-   * whose update has failed.
+   * One step for each service. A step may be an `update` even if the spec is unchanged: it then runs a job again, starts ended tasks
+   * again, or retries a service whose update has failed.
    */
   readonly steps: readonly ReleaseStep[]
   /** False if the deployment changes nothing. No release is stored then, and all steps are `keep`. */
   readonly makesRelease: boolean
 }
 
-/** @param specs the wanted specs, in the form in which services store them */
+/**
+ * @param specs the wanted specs, in the form in which services store them
+ * @param startsEnded as `DeployRequest.StartEnded`
+ */
 export function plannedSteps(
   view: StoreView,
   stack: string,
   specs: readonly ServiceSpec[],
   prune: boolean,
+  startsEnded = false,
 ): PlannedSteps {
   const services = releasedServices(view, stack)
   const newest = view.releasesOf(stack).at(-1)
   const failed = failedIn(newest)
+  const isRetried = (service: Service): boolean =>
+    failed.has(service.spec.Name ?? '') || isPaused(service.updateStatus?.State) || isInterrupted(view, service)
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
     if (runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service)))
       return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
-    const isRetried = failed.has(name) || isPaused(service.updateStatus?.State) || isInterrupted(view, service)
-    return step(name, isRetried || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
+    return step(name, isRetried(service) || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
   })
   const removals = prune ? surplus(services, own) : []
   const isUnfinished = newest?.state === 'failed' || newest?.steps.some(({ state }) => state === 'waiting')
-  if (!isUnfinished && [...removals, ...own].every(({ action }) => action === 'keep'))
-    return { steps: own, makesRelease: false }
+  const withStarts = (one: ReleaseStep, at: number): ReleaseStep => {
+    const service = services.get(one.service)
+    const which = startsEnded ? 'ended' : service && isRetried(service) && 'failed'
+    if (!service || !which || endedTasks(view, service, specs[at]!, which).length === 0) return one
+    return { ...one, ...step(one.service, 'update'), startsAgain: which }
+  }
+  if (!isUnfinished && [...removals, ...own].every(({ action }) => action === 'keep')) {
+    // No spec changes, so no job runs again.
+    const steps = own.map(withStarts)
+    return { steps, makesRelease: steps.some(({ startsAgain }) => startsAgain) }
+  }
   const withJobs = own.map((one, at) =>
     one.action === 'keep' && isJob(specs[at]!) && !isScheduled(view, specs[at]!) ? step(one.service, 'update') : one,
   )
-  return { steps: [...removals, ...withJobs], makesRelease: true }
+  return { steps: [...removals, ...withJobs.map(withStarts)], makesRelease: true }
 }
 
 /** The steps of a rollback, which take the stack's services back to the given revisions. */
@@ -65,11 +83,18 @@ export function restoringSteps(
     if (!service) return step(name, 'create')
     if (differenceOf(service, revision) !== 'none' || isPaused(service.updateStatus?.State)) return step(name, 'update')
     // A rollback runs no job again, so the outcome of the job's last run does not matter.
-    return isJob(service.spec) || isMigration(view, service)
-      ? { ...step(name, 'keep'), state: 'done' }
+    if (isJob(service.spec) || isMigration(view, service)) return { ...step(name, 'keep'), state: 'done' }
+    return hasOnlyEndedOrRunning(view, service)
+      ? { ...step(name, 'keep'), state: 'done', reason: STAYS_ENDED }
       : step(name, 'keep')
   })
   return [...surplus(services, own), ...own]
+}
+
+/** Whether a task has failed for good, and all others run. A rollback that waited for such a service could never succeed. */
+function hasOnlyEndedOrRunning(view: StoreView, service: Service): boolean {
+  const live = view.tasksOfService(service.id).filter(isLive)
+  return live.every(isRunning) && endedTasks(view, service, service.spec, 'failed').length > 0
 }
 
 function step(service: string, action: ReleaseStep['action']): ReleaseStep {

@@ -30,6 +30,7 @@ import { unchanged } from '../store/unchanged.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
+import { endedTasks, successorsOf } from './ended-tasks.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 
 /** The most tasks that are marked for removal together with their service. More would not fit into the transaction. */
@@ -75,8 +76,12 @@ export function stepWrite(
   if (release.asker && rights.role !== 'admin')
     for (const change of transaction) authorizeChange(view, { caller: release.asker.caller, rights }, change)
   const withdrawn = current && !revision ? withdrawnMigrations(view, current) : []
+  const started =
+    current && revision && step.startsAgain
+      ? successorsOf(view, current, endedTasks(view, current, revision.spec, step.startsAgain), context)
+      : []
   // Check the release's version, so that an overtaken release changes nothing more.
-  return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn], context)
+  return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn, ...started], context)
 }
 
 /**

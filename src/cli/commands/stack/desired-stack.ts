@@ -35,6 +35,8 @@ export interface DesiredStack {
   readonly rollsBackOnFailure?: boolean
   /** the services for which the registry is asked even if their image has not changed */
   readonly alwaysResolved?: readonly string[]
+  /** whether tasks that have ended for good start again */
+  readonly startsEnded?: boolean
 }
 
 export interface Selection {
@@ -212,6 +214,7 @@ export function wantedStack({
   configs,
   services,
   prune,
+  startsEnded,
 }: Omit<DesiredStack, 'secrets'> & { readonly secrets: readonly (SecretSpec | DigestedSecret)[] }): WantedStack {
   return {
     Networks: networks.own,
@@ -219,6 +222,7 @@ export function wantedStack({
     Configs: configs.map(withoutContents),
     Services: services,
     Prune: prune,
+    ...(startsEnded && { StartEnded: true }),
   }
 }
 

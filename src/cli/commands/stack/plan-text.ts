@@ -74,6 +74,7 @@ function remarks(action: ShownAction): string {
 
 function remark({ Kind, Action, From, Tasks = 0, Again }: ShownAction): string {
   if (Again === 'retry') return 'is tried again, because its last update has not succeeded'
+  if (Again === 'start') return 'starts its ended tasks again'
   if (Again === 'job') return 'runs again'
   switch (Action) {
     case 'rotate':

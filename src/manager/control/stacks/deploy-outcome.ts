@@ -9,7 +9,7 @@ import { revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import type { StoreView } from '../../store/types.ts'
 
-type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure'>
+type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure' | 'StartEnded'>
 
 export interface DeployOutcome {
   readonly outcome: ReleaseAnswer['Outcome']
@@ -26,7 +26,7 @@ export function deployOutcome(
 ): DeployOutcome {
   const newest = view.releasesOf(stack).at(-1)
   if (newest && leadsTo(view, newest, specs, options)) return { outcome: 'unchanged', steps: [] }
-  const { steps, makesRelease } = plannedSteps(view, stack, specs, options.Prune ?? false)
+  const { steps, makesRelease } = plannedSteps(view, stack, specs, options.Prune ?? false, options.StartEnded)
   if (newest && mustEndFirst(newest, steps)) return { outcome: 'busy', steps }
   const overtakes = newest?.state === 'running' && newest.asker !== undefined
   return makesRelease || overtakes ? { outcome: 'new', steps } : { outcome: 'unchanged', steps: [] }

@@ -53,7 +53,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
       ...action,
       // The plan's comparison overlooks an added or removed label with an empty value, but the release updates the service for it.
       ...(action.Action === 'none' && !isSame && { Action: 'update' }),
-      ...(runsAgain ? { Again: 'job' } : isSame && { Again: 'retry' }),
+      ...(runsAgain ? { Again: 'job' } : isSame && { Again: step.startsAgain ? 'start' : 'retry' }),
       ...(WaitsFor.length > 0 && { WaitsFor }),
       ...(step.runsPreStart && { PreStart: releaseSteps(spec.Labels).map(stepText) }),
     }

@@ -220,6 +220,7 @@ class Deployment {
         ...(choice.isPlanFixed && Version !== undefined && { Version }),
       })),
       Prune: desired.prune,
+      ...(desired.startsEnded && { StartEnded: true }),
       ...(Surplus && { CleanUp: Surplus.filter((id) => !choice.isPlanFixed || planned.has(id)) }),
       Message: choice.message,
       RollbackOnFailure: choice.rollsBackOnFailure,
