@@ -15,7 +15,7 @@ function warnings(given: ServiceSpec, states: readonly BindSourceState[] = [], d
   const path = given.TaskTemplate?.ContainerSpec?.Mounts?.[0]?.Source ?? ''
   const findings = states.map((state, at): [string, NodeFindings] => [
     `n${at + 1}`,
-    { sources: { [path]: state }, drivers: new Map(driver && [[path, driver]]) },
+    { sources: { [path]: state }, drivers: new Map(driver && [[path, driver]]), imageVolumes: new Map() },
   ])
   return mountWarnings(c.store, [{ ...given, Name: 'db' }], new Map(findings)).join('\n')
 }
@@ -68,6 +68,23 @@ t.test('options that an existing volume ignores', async (t) => {
   t.match(warnings(defined({}), ['unknown'], NFS), 'other driver_opts')
   t.equal(warnings(defined(NFS), ['unknown'], { Name: 'local', ...NFS }), '')
   t.equal(warnings(spec([DATA]), ['unknown'], NFS), '', 'an external volume')
-  t.same(nodeQuestions(c.store, [defined({})]), [], 'a plain volume costs no request')
-  t.equal(nodeQuestions(c.store, [defined(NFS)]).length, 3)
+  t.same(nodeQuestions(c.store, [defined({})], false), [], 'a plain volume costs no request')
+  t.equal(nodeQuestions(c.store, [defined(NFS)], false).length, 3)
+})
+
+t.test('a VOLUME of the image that the service does not mount', async (t) => {
+  const withImage = (mounts: readonly MountSpec[], Mode: ServiceSpec['Mode'] = {}): ServiceSpec => ({
+    Name: 'db',
+    Mode,
+    TaskTemplate: { ContainerSpec: { Image: 'postgres', Mounts: mounts } },
+  })
+  const imageVolumes = new Map([['postgres', ['/var/lib/db/', '/var/cache/db']]])
+  const findings = new Map([['n1', { sources: {}, drivers: new Map(), imageVolumes }]])
+  const of = (given: ServiceSpec): readonly string[] => mountWarnings(c.store, [given], findings)
+  t.match(of(withImage([])), { length: 1, 0: /keeps \/var\/lib\/db in an anonymous volume.*Mount a named volume/ })
+  t.equal(of(withImage([{ ...DATA, Target: '/var/lib' }])).length, 1)
+  t.same(of(withImage([{ ...DATA, Target: '/var/lib/db' }])), [])
+  t.same(of(withImage([], { ReplicatedJob: {} })), [])
+  t.equal(nodeQuestions(c.store, [withImage([])], true).length, 3)
+  t.same(nodeQuestions(c.store, [withImage([])], false), [], 'a deployer asks about no image that it does not run')
 })

@@ -4,47 +4,80 @@ import { type BindSource, commonBindSources, isSystemPath } from '../../../api/b
 import { writtenMounts } from '../../../api/data-mounts.ts'
 import type { Node } from '../../../api/objects.ts'
 import type { BindSourceStates, Driver, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
 import { copySettings, labelledToStay, VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
+import { withKept } from '../../../planner/plan-stack.ts'
 import { isPlain } from '../../rbac/rules/mount-rules.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
 import { isGlobal, isJob, replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isReadyAndActive } from '../../tasks/slots.ts'
+import { imageOf, nodesWithImage, unmountedVolumes } from './image-volumes.ts'
 
 /** What a node has, as far as it has answered. */
 export interface NodeFindings {
   readonly sources: BindSourceStates
   /** the driver of each existing volume, by the volume's name */
   readonly drivers: ReadonlyMap<string, Driver>
+  /** the `VOLUME`s of each image, by the image's name */
+  readonly imageVolumes: ReadonlyMap<string, readonly string[]>
 }
 
 export interface NodeQuestions {
   readonly node: Node
   readonly paths: readonly string[]
   readonly volumes: readonly string[]
+  readonly images: readonly string[]
 }
 
 /** Targets whose files are usually not meant to last. */
 const SCRATCH = /(^|[/._-])(node_modules|vendor|venv|te?mp|cache|run|logs?)([/._-]|$)/
 const NAMED_NODES = 3
 
+/**
+ * The specs that `authorizePlan` has checked, so that a deployer learns only about paths that its stack may bind. Of several services with
+ * one name, it checks just one.
+ */
+export function authorizedSpecs({ Services }: WantedStack, { Actions }: StackPlan): readonly ServiceSpec[] {
+  const byName = groupBy(Services, ({ Spec }) => Spec.Name ?? '')
+  const kept = new Map(Actions.filter(({ Kind }) => Kind === 'service').map(({ Name, Kept }) => [Name, Kept]))
+  return [...byName].flatMap(([name, namesakes]) =>
+    namesakes.length === 1 ? withKept(namesakes[0]!.Spec, kept.get(name)) : [],
+  )
+}
+
 /** What to ask each node for `mountWarnings`. A source that a node has already reported as present needs no question. */
-export function nodeQuestions(view: StoreView, specs: readonly ServiceSpec[]): readonly NodeQuestions[] {
+export function nodeQuestions(
+  view: StoreView,
+  specs: readonly ServiceSpec[],
+  isAdmin: boolean,
+): readonly NodeQuestions[] {
+  const nodes = view.list('node')
   const named = specs.map((spec) => ({
     spec,
     paths: commonBindSources(spec).map(({ path }) => path),
     volumes: [...wantedDrivers(spec)].flatMap(([name, driver]) => (mayDiffer(view, name, driver) ? name : [])),
+    holders: new Set(
+      nodesWithImage(
+        view,
+        spec,
+        nodes.filter((node) => canRun(node, spec)),
+        isAdmin,
+      ),
+    ),
   }))
-  return view.list('node').flatMap((node) => {
+  return nodes.flatMap((node) => {
     const known = node.description.BindSources
     const here = named.filter(({ spec }) => canRun(node, spec))
     const paths = here.flatMap(({ paths }) => paths).filter((path) => known && (known[path] ?? 'missing') === 'missing')
     const volumes = here.flatMap(({ volumes }) => volumes)
-    if (paths.length + volumes.length === 0) return []
-    return { node, paths: [...new Set(paths)], volumes: [...new Set(volumes)] }
+    const images = here.flatMap(({ spec, holders }) => (holders.has(node) ? imageOf(spec) : []))
+    if (paths.length + volumes.length + images.length === 0) return []
+    return { node, paths: [...new Set(paths)], volumes: [...new Set(volumes)], images: [...new Set(images)] }
   })
 }
 
@@ -57,7 +90,12 @@ export function mountWarnings(
   const warnings = specs.flatMap((spec) => {
     const nodes = view.list('node').filter((node) => canRun(node, spec))
     const sources = commonBindSources(spec).flatMap((source) => missingSource(spec, source, nodes, findings) ?? [])
-    const ofService = [...sources, ...separateVolumes(spec, nodes), ...anonymousVolumes(spec)]
+    const ofService = [
+      ...sources,
+      ...separateVolumes(spec, nodes),
+      ...anonymousVolumes(spec),
+      ...volumesOfImage(spec, findings),
+    ]
     return [...ofService.map((text) => `service ${spec.Name}: ${text}`), ...ignoredOptions(spec, nodes, findings)]
   })
   return [...new Set(warnings)]
@@ -117,6 +155,16 @@ function anonymousVolumes(spec: ServiceSpec): readonly string[] {
     .map(
       ({ Target }) =>
         `${Target} is an anonymous volume, so each restart and update begins without its data. Give the volume a name, or use a tmpfs if the data need not last`,
+    )
+}
+
+function volumesOfImage(spec: ServiceSpec, findings: ReadonlyMap<string, NodeFindings>): readonly string[] {
+  const declared = [...findings.values()].flatMap(({ imageVolumes }) => imageVolumes.get(imageOf(spec)) ?? [])
+  return unmountedVolumes(spec, isJob(spec) ? [] : declared)
+    .filter((path) => !SCRATCH.test(path))
+    .map(
+      (path) =>
+        `its image keeps ${printable(path)} in an anonymous volume, so each restart and update begins without that data. Mount a named volume there, or a tmpfs if the data need not last`,
     )
 }
 

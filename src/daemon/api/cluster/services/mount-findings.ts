@@ -1,4 +1,4 @@
-// Asks nodes about the bind sources and volumes of a stack that is not deployed yet, for the warnings of its plan.
+// Asks nodes about the bind sources, volumes and images of a stack that is not deployed yet, for the warnings of its plan.
 
 import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/bind-sources.ts'
 import type { BindSourceStates, Driver, Labels } from '../../../../api/spec.ts'
@@ -12,10 +12,13 @@ import { nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 import type { ClusterEngines } from '../../view/cluster-engines.ts'
 
-/** A plan asks at most this many nodes, each about at most this many paths, and does not wait longer for an answer. */
+/** A plan asks at most this many nodes, each about at most this many paths and images, and does not wait longer for an answer. */
 const MAX_NODES = 32
 const MAX_PATHS = 100
+const MAX_IMAGES = 100
 const ANSWER_WITHIN_MS = 1500
+/** Nearly every plan asks about images, so a node that hangs must delay it less. */
+const IMAGE_WITHIN_MS = 800
 
 /** `GET /swarmd/bind-sources?path=…`: what this node has at these paths. Only admins and managers may ask. */
 export function bindSourceRoute({ engine, clock }: ServerContext): Route {
@@ -33,30 +36,41 @@ export async function askNodes(
   engines: ClusterEngines,
   questions: readonly NodeQuestions[],
 ): Promise<ReadonlyMap<string, NodeFindings>> {
-  const asked = questions.slice(0, MAX_NODES).map(async ({ node, paths, volumes }): Promise<[string, NodeFindings]> => {
-    const get = async (path: string, query: readonly [string, string][]): Promise<unknown> => {
-      if (query.length === 0) return {}
-      const [answer] = await engines.ask(
-        [node],
-        `${path}?${new URLSearchParams([...query]).toString()}`,
-        ANSWER_WITHIN_MS,
-      )
-      return answer?.status === 200 ? tryJson(answer.body) : {}
-    }
-    const [sources, listed] = await Promise.all([
-      get(
-        '/swarmd/bind-sources',
-        paths.slice(0, MAX_PATHS).map((path) => ['path', path]),
-      ),
-      get('/volumes', volumes.length > 0 ? [['filters', JSON.stringify({ name: volumes })]] : []),
-    ])
-    const drivers = asList(asObject(listed).Volumes)
-      .map(asObject)
-      .map((one): [string, Driver] => [
-        asText(one.Name),
-        { Name: asText(one.Driver), Options: asObject(one.Options) as Labels },
+  const asked = questions
+    .slice(0, MAX_NODES)
+    .map(async ({ node, paths, volumes, images }): Promise<[string, NodeFindings]> => {
+      const get = async (path: string, query: readonly [string, string][]): Promise<unknown> => {
+        if (query.length === 0) return {}
+        const [answer] = await engines.ask(
+          [node],
+          `${path}?${new URLSearchParams([...query]).toString()}`,
+          ANSWER_WITHIN_MS,
+        )
+        return answer?.status === 200 ? tryJson(answer.body) : {}
+      }
+      const volumesOf = async (image: string): Promise<[string, readonly string[]]> => {
+        const [answer] = await engines.ask([node], `/images/${encodeURIComponent(image)}/json`, IMAGE_WITHIN_MS)
+        const { Config } = asObject(answer?.status === 200 ? tryJson(answer.body) : {})
+        return [image, Object.keys(asObject(asObject(Config).Volumes))]
+      }
+      const [sources, listed, declared] = await Promise.all([
+        get(
+          '/swarmd/bind-sources',
+          paths.slice(0, MAX_PATHS).map((path) => ['path', path]),
+        ),
+        get('/volumes', volumes.length > 0 ? [['filters', JSON.stringify({ name: volumes })]] : []),
+        Promise.all(images.slice(0, MAX_IMAGES).map(volumesOf)),
       ])
-    return [node.id, { sources: asObject(sources) as BindSourceStates, drivers: new Map(drivers) }]
-  })
+      const drivers = asList(asObject(listed).Volumes)
+        .map(asObject)
+        .map((one): [string, Driver] => [
+          asText(one.Name),
+          { Name: asText(one.Driver), Options: asObject(one.Options) as Labels },
+        ])
+      return [
+        node.id,
+        { sources: asObject(sources) as BindSourceStates, drivers: new Map(drivers), imageVolumes: new Map(declared) },
+      ]
+    })
   return new Map(await Promise.all(asked))
 }

@@ -7,14 +7,12 @@ import { LIMITS } from '../../../../api/limits.ts'
 import { holderOf } from '../../../../api/rbac/caller.ts'
 import type { ReleaseAnswer, ReleaseOptions } from '../../../../api/releases/json.ts'
 import { deployDecoder, rollbackDecoder } from '../../../../api/releases/release-decoder.ts'
-import type { ServiceSpec } from '../../../../api/spec.ts'
 import { wantedStackDecoder } from '../../../../api/stack-decoder.ts'
-import { ANY_STACK, type WantedStack } from '../../../../api/stack-plan.ts'
+import { ANY_STACK } from '../../../../api/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { checkCount } from '../../../../api/validation/sizes.ts'
-import { groupBy } from '../../../../lib/collections/group-by.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
-import { mountWarnings, nodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
+import { authorizedSpecs, mountWarnings, nodeQuestions } from '../../../../manager/control/stacks/mount-warnings.ts'
 import { cleanUpJson, historyJson, releaseJson } from '../../../../manager/control/stacks/release-json.ts'
 import { type Deployment, deployWithObjects } from '../../../../manager/control/stacks/release-objects.ts'
 import { withRelease } from '../../../../manager/control/stacks/release-plan.ts'
@@ -136,17 +134,8 @@ async function sendPlan(engines: ClusterEngines, call: Call, view: StoreView, st
   const surplus = stack !== ANY_STACK &&
     hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
   const answer = { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus }
-  const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted)
-  const findings = await askNodes(engines, nodeQuestions(view, specs))
+  const specs = stack === ANY_STACK ? [] : authorizedSpecs(wanted, plan)
+  const findings = await askNodes(engines, nodeQuestions(view, specs, call.rights.role === 'admin'))
   const Warnings = [...(answer.Warnings ?? []), ...mountWarnings(view, specs, findings)]
   sendJson(call, 200, { ...answer, ...(Warnings.length > 0 && { Warnings }) })
-}
-
-/**
- * The specs that `authorizePlan` has checked, so that a deployer learns only about paths that its stack may bind. Of several services with
- * one name, it checks just one.
- */
-function authorizedSpecs({ Services }: WantedStack): readonly ServiceSpec[] {
-  const byName = groupBy(Services, ({ Spec }) => Spec.Name ?? '')
-  return [...byName.values()].flatMap((namesakes) => (namesakes.length === 1 ? namesakes[0]!.Spec : []))
 }

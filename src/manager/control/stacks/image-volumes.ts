@@ -1,0 +1,46 @@
+// Finds the `VOLUME`s of an image that a service does not mount. Only a node that has the image knows them.
+
+import { resolve } from 'node:path/posix'
+import type { Node } from '../../../api/objects.ts'
+import { packedMounts } from '../../../api/project-files.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isJob } from '../../tasks/service-settings.ts'
+import { isRunning } from '../../tasks/slots.ts'
+
+export function imageOf({ TaskTemplate }: ServiceSpec): string {
+  return TaskTemplate?.ContainerSpec?.Image ?? ''
+}
+
+/**
+ * The nodes to ask about the service's image: one on which the service runs it, or else all candidates.
+ * @param isAdmin others may ask only about an image that their service runs, because a node also has the images of other stacks
+ */
+export function nodesWithImage(
+  view: StoreView,
+  spec: ServiceSpec,
+  candidates: readonly Node[],
+  isAdmin: boolean,
+): readonly Node[] {
+  if (isJob(spec) || imageOf(spec) === '') return []
+  const service = view.byName('service', spec.Name ?? '')
+  const isOwn = service !== undefined && service.spec.Labels?.[STACK_LABEL] === spec.Labels?.[STACK_LABEL]
+  const running = (isOwn ? view.tasksOfService(service.id) : []).filter(
+    (task) => isRunning(task) && task.spec.ContainerSpec?.Image === imageOf(spec),
+  )
+  const holders = new Set(running.map(({ nodeId }) => nodeId))
+  const holder = candidates.find(({ id }) => holders.has(id))
+  return holder ? [holder] : isAdmin ? candidates : []
+}
+
+/** A mount above or below such a path does not count, because the engine still creates a volume at the path itself. */
+export function unmountedVolumes(spec: ServiceSpec, volumes: readonly string[]): readonly string[] {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {}
+  const targets = [
+    ...(container.Mounts ?? []).map(({ Target = '' }) => Target),
+    ...packedMounts(container).map(({ path }) => path),
+  ]
+  const mounted = new Set(targets.map((path) => resolve('/', path)))
+  return volumes.map((path) => resolve('/', path)).filter((path) => !mounted.has(path))
+}
