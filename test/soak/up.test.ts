@@ -60,6 +60,7 @@ services:
     <<: *busybox
     command: sleep 3600
     links: ["web:linked"]
+    depends_on: {setup: {condition: service_completed_successfully}}
   setup: {<<: *busybox, command: "true"}
 networks:
   shop.net: {driver: bridge}
@@ -135,4 +136,33 @@ t.test('up builds an image, and a dry run knows the built one', LONG, async (t) 
   t.equal((await get('text', 8082)).stdout, 'built')
   t.match(await up('--dry-run'), /nothing to do/)
   t.match(await up(), /is unchanged since release 1\n/)
+})
+
+t.test("up refuses beside Compose, warns about an image's volume, and starts a stopped task", LONG, async (t) => {
+  write('db/Dockerfile', 'FROM busybox\nVOLUME /rows\nCMD ["httpd", "-f", "-h", "/etc"]\n')
+  write(
+    'db/compose.yaml',
+    'services: {db: {build: ., init: true, restart: "no", ports: ["8083:80"], deploy: {update_config: {monitor: 1s}, placement: {constraints: [node.hostname==n2]}}}}',
+  )
+  const up = (...flags: readonly string[]) =>
+    n1.swarmctl(['up', '-f', 'db/compose.yaml', ...flags], { cwd: folder, timeoutMs: 120_000 })
+  const docker = async (...words: readonly string[]) => (await lab.host('n2').docker(words)).stdout.trim()
+  const labels = ['-l', 'com.docker.compose.project=db', '-l', 'com.docker.compose.config-hash=1']
+  const old = await docker('run', '-d', '--pull', 'never', '--network', 'none', ...labels, 'busybox', 'sleep', '300')
+  t.match(await up(), { code: 1, stderr: /runs the project db on n2.*docker compose down/ })
+  t.notMatch(await swarmctl('service', 'ls'), 'db_db')
+  t.match(await up('--dry-run'), { code: 0, stderr: /docker compose down/ })
+  await docker('kill', old)
+
+  const warning = /db_db: its image keeps \/rows in an anonymous volume/g
+  t.equal((await up()).stderr.match(warning)?.length, 1)
+  await docker('kill', await docker('ps', '-q', '-f', 'name=db_db'))
+  await cluster.waitFor(
+    'the plan starts db',
+    async () => (await up('--dry-run')).stdout.includes('starts its ended'),
+    60_000,
+  )
+  const { code, stderr } = await up()
+  t.same([code, stderr.match(warning)?.length], [0, 1])
+  t.equal((await get('passwd', 8083)).code, 0)
 })

@@ -26,9 +26,11 @@ import { refuseDataSwitch } from './data-switches.ts'
 import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { newVolumesText, unfilledWarnings, withFillLabels } from './empty-volumes.ts'
 import { findProject } from './find-project.ts'
+import { lateWarnings } from './late-warnings.ts'
 import { loadProject } from './load-project.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { mountsText } from './mounts-text.ts'
+import { runningCompose } from './running-compose.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 
 /** Stands in the plan for an image that has never been built. */
@@ -41,6 +43,9 @@ export async function up(context: Context, given: Flags): Promise<void> {
   const { name: stack, settings } = project
   const client = await context.client()
   await requireManager(client)
+  const clash = await runningCompose(client, stack)
+  if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
+  if (clash) context.stderr.write(`${clash}\n`)
   const current = (await stackServices(client, stack)).map(({ Spec }) => Spec)
   const volumes = await clusterVolumes(client)
   const { model, paths, warnings } = loadProject(project, deployedProject(stack, current, volumes))
@@ -58,6 +63,7 @@ export async function up(context: Context, given: Flags): Promise<void> {
         { stack, root: settings.directory },
         travellingMounts(stack, paths),
       ),
+      startsEnded: true,
       alwaysResolved: given.changed('resolve-image')
         ? []
         : servicesWith(stack, model, ({ pull_policy }) => pull_policy === 'always'),
@@ -83,6 +89,7 @@ export async function up(context: Context, given: Flags): Promise<void> {
   }
   await deployPrepared(context, flags, { ...prepared, sendImages }, asked)
   if (context.interrupted().aborted) return
+  for (const text of await lateWarnings(client, prepared)) context.stderr.write(`${text}\n`)
   const lines = (await addressRows(client, stack)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
 }
