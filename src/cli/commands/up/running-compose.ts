@@ -2,7 +2,7 @@
 
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
-import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { anyOf } from '../../line/flags.ts'
 
@@ -17,6 +17,8 @@ interface Listed {
 
 /** Says where Compose runs the project, and what to do; undefined if the nodes that the user may ask report no such container. */
 export async function runningCompose(client: ApiClient, project: string): Promise<string | undefined> {
+  // Only an admin may list containers, and a refusal would be audited on every `up`.
+  if (await restrictedRole(client)) return undefined
   const filters = { label: anyOf([`${PROJECT_LABEL}=${project}`, CONTAINER_LABEL]) }
   const containers = await client
     .json<readonly Listed[]>('GET', '/containers/json', { headers: CLUSTER_VIEW, filters })
