@@ -9,7 +9,7 @@ import { withFillLabels } from '../../src/cli/commands/up/empty-volumes.ts'
 import { loadProject } from '../../src/cli/commands/up/load-project.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { aNode } from '../support/objects.ts'
-import { type Files, project } from './up-project.ts'
+import { project } from './up-project.ts'
 
 const service = (name: string, ...mounts: readonly string[]): string =>
   `  ${name}: {image: db, volumes: ${JSON.stringify(mounts)}}\n`
@@ -17,8 +17,8 @@ const db = (...mounts: readonly string[]): string => `services:\n${service('db',
 const FILLED = { 'io.swarmctl.filled-from': './pg' }
 
 /** A project that is deployed from `compose`. `used` records that the service db has used a volume on the node n1. */
-async function deployed(test: Pick<typeof t, 'teardown' | 'equal'>, compose: string, files: Files = {}, engine = '26.1.0') {
-  const made = await project(test, { 'compose.yaml': compose, ...files })
+async function deployed(test: Pick<typeof t, 'teardown' | 'equal'>, compose: string, engine = '26.1.0') {
+  const made = await project(test, { 'compose.yaml': compose })
   const node = aNode('n1', { description: { Hostname: 'n1', Engine: { EngineVersion: engine } } })
   made.cluster.apply([{ kind: 'create', object: node }])
   const first = await made.up()
@@ -163,7 +163,7 @@ t.test('a fill is recorded only if it brings data', async (t) => {
 })
 
 t.test('a part of a volume is refused before the release if its engine is too old', async (t) => {
-  const { upWith, used, container } = await deployed(t, db('./data:/d'), {}, '20.10.24')
+  const { upWith, used, container } = await deployed(t, db('./data:/d'), '20.10.24')
   used('dir-data')
   const refusal = { exitCode: 1, stderr: /needs Docker Engine 26, but node n1 has 20.10.24/ }
   t.match(await upWith(db('./data/pg:/d')), refusal)
