@@ -47,13 +47,13 @@ async function run(context: Context, flags: Flags, operands: readonly string[]):
   try {
     const exitCode = await Promise.race([ended, renewLease(running), closed, nextSignal(running)])
     if (exitCode === undefined) return
-    const impatience = nextSignal(running)
+    const secondSignal = nextSignal(running)
     removal = remove(running, id)
     // The removal stops the container. Show what the command prints until then.
     if (await removal)
       await Promise.race([
         ended.catch(ignoreCliError),
-        impatience,
+        secondSignal,
         closed,
         sleep(context.clock, TIMEOUT_MS, over.signal),
       ])

@@ -78,7 +78,13 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
  * @param origin the object whose settings `wanted` may keep, even those that only an admin could have given it
  * @throws {CodedError} as `authorizeChange`
  */
-export function authorizeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined, origin: StackObject | undefined = stored): void {
+export function authorizeWanted(
+  view: StoreView,
+  asker: Asker,
+  wanted: Wanted,
+  stored: StackObject | undefined,
+  origin: StackObject | undefined = stored,
+): void {
   const stack = stackIn(wanted.spec)
   if (stored && stackIn(stored.spec) !== stack)
     throw forbidden(wanted, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })

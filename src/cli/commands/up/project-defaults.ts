@@ -39,7 +39,7 @@ function withRestart(service: ServiceModel): ServiceModel {
 function withLiteralVariables(service: ServiceModel): ServiceModel {
   const escaped = <T extends Pick<ServiceModel, 'environment'>>(owner: T): T => {
     const variables = [...(owner.environment ?? [])].map(
-      ([name, value]) => [name, value && value.replaceAll('{{', '{{"{{"}}')] as const,
+      ([name, value]) => [name, value?.replaceAll('{{', '{{"{{"}}') ?? null] as const,
     )
     return { ...owner, environment: new Map(variables) }
   }
