@@ -139,6 +139,7 @@ t.test('up builds an image, and a dry run knows the built one', LONG, async (t) 
 })
 
 t.test("up refuses beside Compose, warns about an image's volume, and starts a stopped task", LONG, async (t) => {
+  await swarmctl('node', 'update', '--availability', 'active', 'n2')
   write('db/Dockerfile', 'FROM busybox\nVOLUME /rows\nCMD ["httpd", "-f", "-h", "/etc"]\n')
   write(
     'db/compose.yaml',
