@@ -47,12 +47,13 @@ t.test('up starts a task that a drain or a lost node has ended, also if a label 
 
 t.test('only up starts a task that has exited with 0', async (t) => {
   const shop = await ReleasedStack.start(t)
-  const specs = [once('app', 'exit-200')]
+  const specs = [once('app', 'exit-200:start-3000')]
   await shop.deploy(specs)
   await shop.deploy(specs)
   t.equal(shop.taskIds('app').length, 2)
   t.equal((await shop.deploy(specs, UP)).state, 'live')
-  t.equal(shop.taskIds('app').length, 4)
+  const states = shop.cluster.tasks(shop.service('app').id).map(({ status }) => status.state)
+  t.same(states, Array(4).fill('complete'), 'the release has waited for the new tasks')
 })
 
 t.test('a deployment that tries a failed service again starts its task', async (t) => {

@@ -10,7 +10,8 @@ import { serviceJson, taskJson } from '../render/render.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import type { StoreView } from '../store/types.ts'
 import { isToBeRepeated } from '../tasks/migrations.ts'
-import { isDown, isLive, mayRun } from '../tasks/slots.ts'
+import { isGlobal } from '../tasks/service-settings.ts'
+import { isDown, isLive, mayRun, newest, slotsOf } from '../tasks/slots.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Polling interval, because some time limits of a watch expire without an event. */
@@ -66,7 +67,8 @@ export class StepWatches {
       const watched: Watched = isCurrent ? known : this.#begin(view, release, step, service, nowMs)
       if (nowMs >= watched.lookedAtMs && nowMs < watched.nextLookMs) return watched
       nodes ??= nodesOf(view)
-      const tasks = tasksOf(view, service)
+      const all = tasksOf(view, service)
+      const tasks = step.startsAgain ? withoutEarlierRuns(view, service, all) : all
       watched.outdated ??= tasksOf(view, service, false)
       watched.elapsedMs += Math.min(MAX_GAP_MS, Math.max(0, nowMs - watched.lookedAtMs))
       const { stage } = watched.watch.look(
@@ -126,6 +128,13 @@ function tasksOf(view: StoreView, service: Service, upToDate = true): readonly T
     .tasksOfService(service.id)
     .filter((task) => isUpToDate(view, task) === upToDate && !isGivenUp(task) && !isToBeRepeated(view, service, task))
     .map((task) => taskJson(unquoted(task)))
+}
+
+/** Leaves out completed tasks that have a successor. Otherwise their slot would count as done before the successor has started. */
+function withoutEarlierRuns(view: StoreView, service: Service, tasks: readonly TaskJson[]): readonly TaskJson[] {
+  const slots = slotsOf(view.tasksOfService(service.id), isGlobal(service.spec))
+  const last = new Set(slots.map((slot) => newest(slot.tasks)?.id))
+  return tasks.filter(({ ID, Status }) => Status.State !== 'complete' || last.has(ID))
 }
 
 /**
