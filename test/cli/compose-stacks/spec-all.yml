@@ -1,5 +1,5 @@
 name: everything
-x-swarmctl: {rollback_on_failure: false, keep_scale: true, mounts: {./data: data}}
+x-swarmctl: {rollback_on_failure: false, keep_scale: true, mounts: {./data: data}, volumes: {./data: dir-data}}
 services:
   app:
     image: a
