@@ -26,7 +26,7 @@ export function unfilledWarnings({ stack, paths, volumes }: DataChange): readonl
     const found = volumes.filter(({ Name }) => Name === name)
     if (found.length === 0 || found.some(({ Labels }) => FILLED_FROM_LABEL in Labels)) return []
     const shown = printable(path.name)
-    return `${shown} has data, but its volume ${name} was never filled from it, so the services do not see that data. To fill it, which deletes what the volume has now: ${PROGRAM} down; ${PROGRAM} volume rm ${name}; ${PROGRAM} up. If the volume is right, move ${shown} away`
+    return `${shown} has data, but its volume ${name} was never filled from it, so the services do not see that data. If the volume is right, move ${shown} away. Otherwise, save the volume with \`${PROGRAM} volume backup ${name}\`, and fill it anew, which deletes what it has now: ${PROGRAM} down; ${PROGRAM} volume rm ${name}; ${PROGRAM} up`
   })
 }
 
