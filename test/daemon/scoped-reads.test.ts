@@ -247,6 +247,11 @@ t.test(
     create({ kind: 'stack', id: 'idshop', meta: cluster.store.cluster()!.meta, name: 'shop', exceptions })
     const clash = await plan({ ...bare, EndpointSpec })
     t.match(clash.message, "port '8080' is already in use by service '<hidden>' (<hidden>)")
+    t.same(
+      engine.seen.splice(0),
+      ['GET /v1.52/images/busybox/json'],
+      'the engine is asked only about the image that the service runs',
+    )
   },
 )
 
