@@ -45,9 +45,20 @@ t.test('up starts a task that a drain or a lost node has ended, also if a label 
   }
 })
 
-t.test('only up starts a task that has exited with 0', async (t) => {
+t.test('an unchanged up does not repeat one-shot work', async (t) => {
   const shop = await ReleasedStack.start(t)
-  const specs = [once('app', 'exit-200:start-3000')]
+  const specs = [once('seed', 'exit-200')]
+  t.equal((await shop.deploy(specs, UP)).state, 'live')
+  t.equal((await shop.submit(specs, UP)).outcome, 'unchanged')
+})
+
+t.test('only up starts a server that has exited with 0', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const specs = [
+    once('app', 'exit-200:start-3000', {
+      EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }] },
+    }),
+  ]
   await shop.deploy(specs)
   await shop.deploy(specs)
   t.equal(shop.taskIds('app').length, 2)

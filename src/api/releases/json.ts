@@ -46,7 +46,7 @@ export interface DeployRequest extends ReleaseOptions {
   readonly CleanUp?: readonly string[]
   /** The specs are from a backup, so no job and no `pre_start` step runs. */
   readonly Restore?: boolean
-  /** Starts the tasks again that have ended for good, even with exit code 0, as `docker compose up` starts stopped containers. */
+  /** Starts the tasks again that have ended for good, as `docker compose up` starts stopped containers. Finished one-shot work stays. */
   readonly StartEnded?: boolean
 }
 

@@ -9,10 +9,10 @@ import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { platform } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
-import { shouldRestart } from '../tasks/restart-policy.ts'
-import { isGlobal, replicas, restartSettings } from '../tasks/service-settings.ts'
+import { looksLikeOneShot, shouldRestart } from '../tasks/restart-policy.ts'
+import { isGlobal, replicas } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isLive } from '../tasks/slots.ts'
-import { type CrashLoop, type EvaluatedSlot, isLoop, isShortLived, slotConditions } from './slot-conditions.ts'
+import { type CrashLoop, type EvaluatedSlot, isLoop, slotConditions } from './slot-conditions.ts'
 
 export interface ReplicaCount {
   readonly service: Service
@@ -79,9 +79,7 @@ function closedPortOf(view: StoreView, { id, spec }: Service): ClosedPort | unde
 function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
   if (last.status.state !== 'complete' || last.status.cause?.EndedByNode || shouldRestart(service, last, slotTasks))
     return false
-  const isOneShot =
-    restartSettings(last.spec).condition !== 'any' && isShortLived(last) && !service.spec.EndpointSpec?.Ports?.length
-  if (isOneShot || cronjobOf(service.spec)) return true
+  if (looksLikeOneShot(service, last) || cronjobOf(service.spec)) return true
   return awaitedToComplete(view.list('service')).has(service.spec.Name ?? '')
 }
 

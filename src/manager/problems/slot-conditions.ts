@@ -1,13 +1,11 @@
 // Derives the conditions of a service's slots from the store, and describes their failures.
 
-import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
 import { predecessorError } from '../../api/convergence/older-texts.ts'
 import { type SlotCondition, slotCondition } from '../../api/convergence/slot-condition.ts'
-import { serves, startMs } from '../../api/convergence/slot-task.ts'
+import { serves } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
-import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { isGlobal } from '../tasks/service-settings.ts'
 import { isDown } from '../tasks/slots.ts'
@@ -29,12 +27,6 @@ export function servingCount(view: StoreView, service: Service): number {
 
 export function isLoop(slot: EvaluatedSlot): slot is CrashLoop {
   return slot.kind === 'failing'
-}
-
-/** Whether the task, which must have ended, ran for at most SHORT_LIFE_MS. */
-export function isShortLived(task: Task): boolean {
-  const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
-  return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS
 }
 
 function slotTasks(view: StoreView, { id, spec, jobStatus }: Service): readonly (readonly Task[])[] {

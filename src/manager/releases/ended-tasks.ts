@@ -8,7 +8,7 @@ import { newTask } from '../orchestrator/new-task.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isMigration } from '../tasks/migrations.ts'
-import { standingTasks } from '../tasks/restart-policy.ts'
+import { looksLikeOneShot, standingTasks } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas } from '../tasks/service-settings.ts'
 import { isLive, isReadyAndActive, slotsOf } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
@@ -20,7 +20,7 @@ const MAX_STARTED = 100
 
 /**
  * The last task of each slot in which nothing runs or will run, even after the service gets `spec`. Jobs and migrations have rules of their
- * own, so that one that has completed does not run twice.
+ * own, so that one that has completed does not run twice. Neither does other one-shot work.
  */
 export function endedTasks(view: StoreView, service: Service, spec: ServiceSpec, which: EndedTasks): readonly Task[] {
   if (service.jobStatus || isMigration(view, service)) return []
@@ -30,7 +30,7 @@ export function endedTasks(view: StoreView, service: Service, spec: ServiceSpec,
   )
   const ended = slots
     .flatMap((slot) => (slot.live.length === 0 ? standingTasks(service, slot) : []))
-    .filter((task) => which === 'ended' || !hasSucceeded(task))
+    .filter((task) => !hasSucceeded(task) || (which === 'ended' && !looksLikeOneShot(service, task)))
     .filter((task) => !versions.some((dirty) => dirty.has(task, view.get('node', task.nodeId))))
   if (isGlobal(service.spec)) return ended.filter((task) => hasPlace(view, task, spec)).slice(0, MAX_STARTED)
   const missing = replicas(spec) - slots.filter(({ tasks }) => tasks.some(isLive)).length

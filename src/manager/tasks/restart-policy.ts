@@ -1,6 +1,8 @@
 // The restart policy: whether a task that has ended or lost its node gets a successor. The number of earlier restarts
 // is not stored: it is counted from the slot's tasks in the store, so that every leader decides the same.
 
+import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
+import { startMs } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { currentRun } from './job-runs.ts'
@@ -59,4 +61,15 @@ export function standingTasks(service: Service, slot: Slot): readonly Task[] {
   const last = newest(slot.tasks)
   if (!last || last.desiredState === 'remove') return []
   return shouldRestart(service, last, slot.tasks) ? [] : [last]
+}
+
+/** Whether the task, which must have ended, ran for at most SHORT_LIFE_MS. */
+export function isShortLived(task: Task): boolean {
+  const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
+  return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS
+}
+
+/** Whether a task that has exited with 0 has done one-shot work. A server may exit with 0 too, when somebody stops it. */
+export function looksLikeOneShot({ spec }: Service, task: Task): boolean {
+  return restartSettings(task.spec).condition !== 'any' && isShortLived(task) && !spec.EndpointSpec?.Ports?.length
 }
