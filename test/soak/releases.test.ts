@@ -48,8 +48,12 @@ server=$!
 wait
 `
 
+/** The image declares a volume, about which a deployment would warn. */
+const NO_DATA = 'volumes: [{type: tmpfs, target: /var/lib/postgresql/data}]'
+
 function shop(version: string, migration: string, { isWebBroken = false } = {}): Promise<RunResult> {
   const server = (name: string, port: number, isBroken: boolean): string => `image: postgres:15-alpine
+    ${NO_DATA}
     entrypoint: [sh, /server]
     stop_signal: SIGTERM
     environment: {VERSION: ${name}-${version}, BROKEN: '${isBroken ? 'yes' : ''}'}
@@ -60,6 +64,7 @@ function shop(version: string, migration: string, { isWebBroken = false } = {}):
   const stack = `services:
   db:
     image: postgres:15-alpine
+    ${NO_DATA}
     environment: {POSTGRES_HOST_AUTH_METHOD: trust}
     healthcheck: {test: pg_isready -h 127.0.0.1, interval: 2s, timeout: 1m, start_period: 5m}
   migrate:
