@@ -45,9 +45,20 @@ export async function sealInSlices(plain: Uint8Array, recipient: string, clock: 
  * @throws {CodedError} AGE_FILE_CLOSED if the key does not open the file; AGE_FILE_DAMAGED if the file is incomplete or not an age file
  */
 export async function openAgeFile(sealed: Uint8Array, key: string): Promise<Uint8Array> {
+  if (!/^AGE-SECRET-KEY-/i.test(key.trim())) return await openWithPassphrase(sealed, key)
   const decrypter = new Decrypter()
-  if (/^AGE-SECRET-KEY-/i.test(key.trim())) decrypter.addIdentity(key.trim().toUpperCase())
-  else decrypter.addPassphrase(key)
+  decrypter.addIdentity(key.trim().toUpperCase())
+  return await decrypt(decrypter, sealed)
+}
+
+/** Like `openAgeFile`, but also for a passphrase that looks like a private key. */
+export function openWithPassphrase(sealed: Uint8Array, passphrase: string): Promise<Uint8Array> {
+  const decrypter = new Decrypter()
+  decrypter.addPassphrase(passphrase)
+  return decrypt(decrypter, sealed)
+}
+
+async function decrypt(decrypter: Decrypter, sealed: Uint8Array): Promise<Uint8Array> {
   try {
     const text = Buffer.from(sealed.subarray(0, 1_024)).toString('latin1').trimStart()
     return await decrypter.decrypt(text.startsWith(ARMOR_START) ? armor.decode(Buffer.from(sealed).toString()) : sealed)

@@ -1,0 +1,41 @@
+// What a cluster remembers of `backup recover`. The recovered cluster has the id of the original, which may still be alive and write to the
+// same repository. So each snapshot names its writer, and neither cluster lists, restores or prunes what the other has written since.
+
+export interface Recovery {
+  /** when the cluster was recovered, and when the state was stored from which it began (RFC 3339) */
+  readonly at: string
+  readonly stateTakenAt: string
+  /** A rehearsal sends no notification, runs no schedule, orders no certificate and writes nothing to the repository. */
+  readonly isRehearsal: boolean
+  /** the name of this cluster in the tags of its snapshots; each recovery chooses a new one */
+  readonly writer: string
+  /** the clusters that this one descends from; their snapshots up to `untilMs` are its history too */
+  readonly ancestors: readonly { readonly writer: string; readonly untilMs: number }[]
+}
+
+/** An image in the repository. The list of them is part of the encrypted state, so a worker cannot put another image in its place. */
+export interface StoredImage {
+  readonly name: string
+  /** the image's id on the engine that has stored it, and its `fingerprint` */
+  readonly id: string
+  readonly fingerprint: string
+  readonly snapshotId: string
+  /** No manager had the image, and its name does not prove its content. A recovery loads it only if the user asks for that. */
+  readonly isUnverified?: true
+}
+
+export function writerOf(recovery: Recovery | undefined, clusterId: string): string {
+  return recovery?.writer ?? clusterId
+}
+
+/** Whether a snapshot with this cluster's id belongs to its history. */
+export function isOwnSnapshot(
+  snapshot: { readonly writer: string; readonly timeMs: number },
+  recovery: Recovery | undefined,
+  clusterId: string,
+): boolean {
+  if (snapshot.writer === writerOf(recovery, clusterId)) return true
+  return (recovery?.ancestors ?? []).some(
+    ({ writer, untilMs }) => writer === snapshot.writer && snapshot.timeMs <= untilMs,
+  )
+}
