@@ -9,7 +9,9 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
 import { routePorts } from '../../src/manager/http/service-routes.ts'
+import type { ReconcileContext } from '../../src/manager/loop/controller.ts'
 import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
+import { TaskReaper } from '../../src/manager/orchestrator/task-reaper.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { isBackingOff, startsAtMs } from '../../src/manager/tasks/restart-backoff.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
@@ -694,6 +696,33 @@ t.test('during a pause, a node that returns gets the version of a global service
   await cluster.clock.advance(5_000)
   t.equal(old(cluster).length, 3)
   await cluster.stop()
+})
+
+t.test('during a pause, the old task stays in a short history until it has a successor', async (t) => {
+  for (const desiredState of ['running', 'shutdown'] as const) {
+    const cluster = await started(spec(1))
+    const settings = cluster.store.cluster()!
+    await cluster.write([
+      updateTo({ ...settings, spec: { ...settings.spec, Orchestration: { TaskHistoryRetentionLimit: 1 } } }),
+    ])
+    await pause(cluster, 'missing')
+    const victim = old(cluster)[0]!
+    const reaper = new TaskReaper()
+    const reaped: string[] = []
+    // The reaper may run before the orchestrator, so it is asked at the moment of the failure.
+    cluster.store.subscribe(() => {
+      if (cluster.tasks('web').some(({ hasKeptVersion }) => hasKeptVersion)) return
+      const context = { nowMs: 0 } as ReconcileContext
+      const changes = reaper.reconcile(cluster.store, `${victim.serviceId}/1/`, context).transactions.flat()
+      reaped.push(...changes.flatMap((change) => (change.kind === 'remove' ? change.id : [])))
+    })
+    const status = { ...victim.status, state: 'failed' } as const
+    await cluster.write([updateTo({ ...victim, desiredState }), { kind: 'task-status', taskId: victim.id, status }])
+    await cluster.clock.advance(20_000)
+    t.notOk(reaped.includes(victim.id), desiredState)
+    t.equal(old(cluster).length, 1, desiredState)
+    await cluster.stop()
+  }
 })
 
 t.test('a drain that is under way when the update pauses moves the old version', async (t) => {

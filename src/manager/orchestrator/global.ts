@@ -31,7 +31,7 @@ export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void
       if (occupied) standing.push(occupied)
       else if (!plan.isFull) {
         const origin = { kind: 'node' } as const
-        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'running', origin }, lastHolder(slot)))
+        plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'running', origin }, lastHolder(slot?.tasks)))
       }
     }
   }

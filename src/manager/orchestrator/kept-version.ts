@@ -8,7 +8,6 @@ import type { StoreView } from '../store/types.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { mayUseLogin } from '../tasks/next-login.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import type { Slot } from '../tasks/slots.ts'
 
 /** The service with all that belongs to the task's version. Never store the result. */
 export function asOfTask(service: Service, task: Task): Service {
@@ -38,10 +37,8 @@ export function isRepeatable(view: StoreView, service: Service, task: Task): boo
  * The task that a vacant slot had last; undefined if the slot was removed. That is the task that was told to stop last, and not the newest
  * one, which may be a failed attempt of the update.
  */
-export function lastHolder(slot: Slot | undefined): Task | undefined {
-  const [last] = (slot?.tasks ?? []).toSorted(
-    (a, b) => b.meta.version - a.meta.version || a.specVersion - b.specVersion,
-  )
+export function lastHolder(tasks: readonly Task[] = []): Task | undefined {
+  const [last] = tasks.toSorted((a, b) => b.meta.version - a.meta.version || a.specVersion - b.specVersion)
   return last?.desiredState === 'remove' ? undefined : last
 }
 

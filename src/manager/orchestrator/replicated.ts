@@ -83,7 +83,7 @@ function addSlots(
   const filled = new Set<number>()
   const starting = standing.filter((slot) => slot.standing.some(isStarting)).length
   if (standing.length >= wanted) return filled
-  const holders = new Map(vacant.map((one) => [one.slot, lastHolder(one)]))
+  const holders = new Map(vacant.map((one) => [one.slot, lastHolder(one.tasks)]))
   for (const slot of slotNumbers(plan)) {
     if (standing.length + filled.size >= wanted || plan.isFull) break
     if (used.has(slot) || filled.has(slot)) continue

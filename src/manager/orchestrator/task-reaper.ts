@@ -9,7 +9,9 @@ import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { keptIterations } from '../tasks/job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from '../tasks/service-settings.ts'
-import { hasEnded, isOlder, newest } from '../tasks/slots.ts'
+import { hasEnded, isLive, isOlder, newest } from '../tasks/slots.ts'
+import { isPaused } from '../tasks/update-run.ts'
+import { lastHolder } from './kept-version.ts'
 
 /** The most tasks that one pass removes. It is the limit of changes in a transaction. */
 const MAX_REMOVALS_PER_PASS = 200
@@ -102,10 +104,14 @@ function excessOf(tasks: readonly Task[], service: Service | undefined, cluster:
   // The restart policy counts earlier attempts by the tasks in the store, so these tasks must stay.
   const limit = maxAttempts > 0 ? maxAttempts + 1 : historyOf(cluster)
   if (limit < 0 || tasks.length <= limit) return []
-  const last = newest(tasks)
+  // During a pause, the task that the slot had last decides the version of the next one, even if failed attempts are newer.
+  const needed = [
+    newest(tasks),
+    ...(isPaused(service.updateStatus?.State) ? [...tasks.filter(isLive), lastHolder(tasks)] : []),
+  ]
   const kept = keptIterations(service)
   const dead = tasks.filter(
-    (task) => task !== last && isHistory(task) && !isResult(task, service) && !kept.has(task.jobIteration),
+    (task) => !needed.includes(task) && isHistory(task) && !isResult(task, service) && !kept.has(task.jobIteration),
   )
   return dead.toSorted((a, b) => (isOlder(a, b) ? -1 : 1)).slice(0, tasks.length - limit)
 }
