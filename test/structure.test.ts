@@ -26,7 +26,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
 const MANAGER_LAYERS: readonly (readonly string[])[] = [
   'store loop',
   'tasks addresses placement trust cron http rbac render specs',
-  'allocator scheduler orchestrator dispatcher volumes links rebalance schedules releases proxy ca membership audit notify',
+  'allocator scheduler orchestrator dispatcher volumes links rebalance schedules releases proxy ca membership audit notify backups',
   'diagnosis problems usage control',
   '',
 ].map((names) => names.split(' '))

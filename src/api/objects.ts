@@ -2,6 +2,7 @@
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
 import type { StoredRecord } from './audit.ts'
+import type { RepositoryRecord } from './backup/records.ts'
 import type { CloneRecord } from './clones.ts'
 import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
@@ -578,6 +579,10 @@ export interface Channel extends Base, ChannelRecord {
   readonly kind: 'channel'
 }
 
+export interface Repository extends Base, RepositoryRecord {
+  readonly kind: 'repository'
+}
+
 /** Each kind has a row in `kinds/kinds.ts`. */
 export interface ObjectsByKind {
   readonly cluster: Cluster
@@ -595,6 +600,7 @@ export interface ObjectsByKind {
   readonly release: Release
   readonly revision: Revision
   readonly channel: Channel
+  readonly repository: Repository
 }
 
 export type ObjectKind = keyof ObjectsByKind

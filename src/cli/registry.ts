@@ -22,6 +22,12 @@ export interface TopEntry {
 
 export const groups: readonly GroupEntry[] = [
   {
+    name: 'backup',
+    summary: 'Back up the cluster to a repository, and restore from it',
+    section: 'Management Commands',
+    load: async () => (await import('./commands/backup/commands.ts')).backupCommands,
+  },
+  {
     name: 'config',
     summary: 'Manage Swarm configs',
     section: 'Swarm Commands',

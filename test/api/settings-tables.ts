@@ -32,6 +32,7 @@ const LAYOUT: Readonly<Record<keyof typeof TOPICS, readonly Column[]>> = {
   routes: OF_SERVICE,
   containers: ['label', 'meaning', 'value', 'host-access', 'level', 'role'],
   volumes: ['label', 'on', ...OF_SERVICE.slice(1)],
+  backups: ['label', 'on', ...OF_SERVICE.slice(1)],
   written: ['label', 'on', 'by', 'meaning'],
 }
 

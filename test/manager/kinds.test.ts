@@ -71,6 +71,17 @@ const SAMPLES: { readonly [K in ObjectKind]: readonly [ObjectsByKind[K], format:
     },
     5,
   ],
+  repository: [
+    {
+      ...base,
+      kind: 'repository',
+      access: { address: '/srv/backups', id: 'ab', password: 'p', environment: {} },
+      keys: { recipient: 'age1', sealedIdentity: 's' },
+      servedUntilMs: 1,
+      succeededAt: '',
+    },
+    6,
+  ],
 }
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))

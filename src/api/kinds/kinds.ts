@@ -169,6 +169,14 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     events: 'none',
     backup: { file: 'channels.jsonl', place: 15, field: 'address', isText: true },
   },
+  repository: {
+    level: LEVELS.backups,
+    format: 6,
+    groups: none,
+    claims: none,
+    events: 'none',
+    backup: { file: 'repositories.jsonl', place: 16, field: 'access' },
+  },
 }
 
 export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]

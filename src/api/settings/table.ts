@@ -1,6 +1,7 @@
 // The table of all settings. Validation, feature levels, roles, warnings, shell completion and docs/reference/settings.md come from it.
 
 import { groupBy } from '../../lib/collections/group-by.ts'
+import { BACKUPS } from './backups.ts'
 import { ADDRESS_RANGES, CLUSTER } from './cluster.ts'
 import { CONTAINER_OPTIONS } from './containers.ts'
 import { PROXY } from './proxy.ts'
@@ -19,6 +20,7 @@ export const TOPICS = {
   routes: [ROUTES, ...Object.values(ROUTE_OPTIONS), ...Object.values(ROUTE_HEADERS)],
   containers: CONTAINER_OPTIONS,
   volumes: Object.values(VOLUME),
+  backups: Object.values(BACKUPS),
   written: WRITTEN,
 } satisfies Record<string, readonly Setting[]>
 

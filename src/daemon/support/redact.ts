@@ -86,6 +86,10 @@ export function* secretsOf(view: StoreView): Iterable<string> {
     for (const auth of [registryAuth, previousRegistryAuth]) if (auth !== '') yield* loginWords(auth)
   }
   for (const { address } of view.list('channel')) yield address
+  for (const { access, keys } of view.list('repository')) {
+    yield* [access.password, keys.recipient]
+    yield* Object.values(access.environment).filter((word) => word.length >= MIN_REDACTED_LENGTH)
+  }
   const cluster = view.cluster()
   if (cluster?.unlockKey) yield cluster.unlockKey
 }

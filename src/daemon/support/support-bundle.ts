@@ -62,6 +62,7 @@ const ENCODERS: {
   release: undefined,
   revision: undefined,
   channel: undefined,
+  repository: undefined,
 }
 
 /** Returns the bundle as a .tar.gz. The file bundle.json in it lists the parts that could not be collected. */

@@ -131,6 +131,7 @@ export class DataPlaneIndex {
       case 'revision':
       case 'audit':
       case 'channel':
+      case 'repository':
         break
     }
   }

@@ -50,6 +50,7 @@ const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], right
   stack: (stored) => stored,
   audit: unreadable,
   channel: unreadable,
+  repository: unreadable,
   release: ({ asker: _asker, ...shown }) => shown,
   revision: (stored, rights) => ({ ...stored, spec: shownSpec(stored.spec, rights), registryAuth: '' }),
 }

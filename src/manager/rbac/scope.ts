@@ -31,6 +31,7 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   release: ({ stack }, rights) => sees(rights, stack),
   revision: ({ stack }, rights) => sees(rights, stack),
   channel: () => false,
+  repository: () => false,
 }
 
 /** @param view the whole store */

@@ -56,6 +56,7 @@ export function nameOf(object: ObjectsByKind[Findable]): string {
   switch (object.kind) {
     case 'certificate':
     case 'audit':
+    case 'repository':
       return object.id
     case 'user':
     case 'stack':

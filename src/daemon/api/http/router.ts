@@ -28,6 +28,7 @@ type RequestObject =
   | 'user'
   | 'audit'
   | 'channel'
+  | 'backup'
 
 /** One row of the table of requests. */
 export interface RequestName {

@@ -1,0 +1,85 @@
+// What the store keeps about backups to a repository: how to reach it, and the last results. The repository itself is the truth about
+// which snapshots exist. All times are RFC 3339, from the leader's clock.
+
+import type { Recovery, StoredImage } from './recovery.ts'
+import type { StateKeys } from './state-keys.ts'
+
+/** A cluster has at most one repository, and its object has this id. */
+export const REPOSITORY_ID = 'backups'
+
+export interface RepositoryRecord {
+  /** Secret: it may appear only in commands to nodes. */
+  readonly access: {
+    readonly address: string
+    readonly id: string
+    readonly password: string
+    readonly environment: Readonly<Record<string, string>>
+  }
+  /** The keys for the cluster's state. The recipient is secret too, because it is enough to forge a state. */
+  readonly keys: StateKeys
+  /** Wall time up to which the due times of the schedule are served. */
+  readonly servedUntilMs: number
+  /** the current or the last run */
+  readonly run?: BackupRun | undefined
+  /** when the last run without a failure ended; empty if there was none */
+  readonly succeededAt: string
+  readonly images?: readonly StoredImage[] | undefined
+  /** Set in a cluster that `backup recover` has made. */
+  readonly recovery?: Recovery | undefined
+}
+
+/** What a run does after the volumes, in this order. */
+export const STEP_NAMES = ['images', 'state', 'prune', 'check'] as const
+export type StepName = (typeof STEP_NAMES)[number]
+
+/** One backup of everything. The results of its volumes stand in their own records (VolumeBackup). */
+export interface BackupRun {
+  readonly id: string
+  /** Orders the snapshots without a clock: it is above the numbers of all earlier runs. 0 until the run has read the repository. */
+  readonly number: number
+  /** A `retry` follows a failed run, and leaves out the volumes that were stored. */
+  readonly cause: 'user' | 'schedule' | 'retry'
+  /** how many runs in a row have failed since the last one that a user or the schedule started */
+  readonly retries: number
+  /** The run needs a snapshot of each volume that was taken at this index of the store, or later. */
+  readonly fromIndex: number
+  /** `Cluster.history.id` at the start. A restored state holds the run that stored it, which must not continue. */
+  readonly history: string
+  readonly startedAt: string
+  /** empty while the run lasts */
+  readonly endedAt: string
+  /** why the run could store nothing, as text for users */
+  readonly error?: string
+  /** whether a volume or a step has failed so far */
+  readonly hasFailed: boolean
+  readonly steps: { readonly [Name in StepName]?: StepResult }
+}
+
+export interface StepResult {
+  readonly hasFailed: boolean
+  /** for users: what the step did, or why it failed; empty if it had nothing to do */
+  readonly message: string
+}
+
+/** A volume's last results in one repository. */
+export interface VolumeBackup {
+  /** restic's id of the repository */
+  readonly repositoryId: string
+  readonly stored?: StoredVolume | undefined
+  /** Set if the last attempt has failed. */
+  readonly failure?: { readonly runId: string; readonly message: string; readonly at: string } | undefined
+}
+
+/** A volume's last good snapshot. */
+export interface StoredVolume {
+  readonly runId: string
+  /** restic's full id */
+  readonly snapshotId: string
+  readonly takenAt: string
+  /** The store's index before the volume was read: the snapshot has what tasks had written by then. */
+  readonly index: number
+  readonly sizeBytes: number
+  /** by how much the repository has grown */
+  readonly addedBytes: number
+  readonly pauseMs: number
+}

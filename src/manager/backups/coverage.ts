@@ -1,0 +1,43 @@
+// Decides which volumes a run backs up.
+
+import { dataMounts } from '../../api/data-mounts.ts'
+import type { Volume } from '../../api/objects.ts'
+import { BACKUPS } from '../../api/settings/backups.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import type { Labels } from '../../api/spec.ts'
+import type { StoreView } from '../store/types.ts'
+import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
+import { isKept, tasksMounting } from '../volumes/volume-users.ts'
+
+export type Coverage =
+  | { readonly kind: 'due' }
+  /** It has opted out, is kept data, or has never existed. */
+  | { readonly kind: 'ignored' }
+  /** swarmd cannot read it at one moment. */
+  | { readonly kind: 'uncovered'; readonly reason: string }
+
+export function coverageOf(view: StoreView, volume: Volume): Coverage {
+  const { spec, storage, presence, slots } = volume
+  const isWanted = labelsInEffect(view, volume).some((labels) => settingValue(BACKUPS.includesVolume, labels))
+  // A volume that was removed after its service is no loss.
+  const isRemoved = presence === 'missing' && !slots.some(({ service }) => view.byName('service', service))
+  if (!isWanted || isKept(volume) || presence === 'expected' || isRemoved) return { kind: 'ignored' }
+  if (storage === 'plain') return { kind: 'due' }
+  if (spec.Name.startsWith('/')) return { kind: 'uncovered', reason: 'it is a bind mount' }
+  const reason =
+    storage === 'shared' ? 'it is on shared or temporary storage' : 'it has a driver or a device of its own'
+  return { kind: 'uncovered', reason }
+}
+
+/** The volume's labels according to each service or task that mounts it, or else its own. */
+export function labelsInEffect(view: StoreView, volume: Volume): readonly Labels[] {
+  const { nodeId, spec, slots } = volume
+  const claims = slots.flatMap(({ service: name, slot }) => {
+    const service = view.byName('service', name)
+    return service ? [slotOf(service, slot)] : []
+  })
+  const mounts = (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
+    .flatMap((slot) => dataMounts(slot))
+    .filter(({ name }) => name === spec.Name)
+  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [spec.Labels]
+}
