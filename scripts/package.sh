@@ -9,7 +9,6 @@ if [ "${1-}" = --quick ]; then
   shift
   level=1
 fi
-version=$(node -p 'require("./package.json").version')
 out=$PWD/dist/packages
 declare -A addon=([amd64]=classic-level-x64.node [arm64]=classic-level-arm64.node)
 declare -A rpm_arch=([amd64]=x86_64 [arm64]=aarch64)
@@ -22,6 +21,11 @@ for program in dpkg-deb $([ $level = 1 ] || echo rpmbuild); do
   command -v $program >/dev/null || fail "$program is missing: \"scripts/deps.sh --package\" installs it on Debian"
 done
 [ -f dist/swarmd.mjs ] || fail "dist/ is empty: run \"make package\", which builds it first"
+built() { node -p "$(sed -n '2{p;q}' dist/swarmd.mjs) SWARMCTL_BUILD.$1"; }
+version=$(built packageVersion)
+# No file in a package is newer than the commit, so that two builds give the same bytes.
+SOURCE_DATE_EPOCH=$(built 'time || Math.floor(Date.now() / 1000)')
+export SOURCE_DATE_EPOCH
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -37,7 +41,8 @@ build_rpm() { # of $tree
   fill packaging/rpm/swarmctl.spec >"$work/swarmctl.spec"
   rpmbuild --quiet -bb --target "${rpm_arch[$arch]}" --define "_topdir $work/rpm" --define "_rpmdir $out" \
     --define "_rpmfilename %%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm" --define "_binary_payload w6.gzdio" \
-    --define "tree $tree" "$work/swarmctl.spec"
+    --define "use_source_date_epoch_as_buildtime 1" --define "clamp_mtime_to_source_date_epoch 1" \
+    --define "_buildhost localhost" --define "tree $tree" "$work/swarmctl.spec"
 }
 
 build() {
@@ -58,7 +63,7 @@ build() {
     printf '#!/bin/sh\nexec "$(dirname "$0")/scripts/%s.sh"\n' $script >"$stage/$script.sh"
     chmod 755 "$stage/$script.sh"
   done
-  tar -C "$work" --owner=0 --group=0 --sort=name -cf - "$name" | gzip -$level >"$out/$name.tar.gz"
+  tar -C "$work" --owner=0 --group=0 --sort=name --mtime="@$SOURCE_DATE_EPOCH" -cf - "$name" | gzip -$level >"$out/$name.tar.gz"
 
   DESTDIR=$tree PREFIX=/usr UNITS=/usr/lib/systemd/system "$stage/scripts/install.sh" >/dev/null
   rm "$tree/usr/lib/swarmctl/manifest" # dpkg and rpm know what is theirs

@@ -16,6 +16,7 @@ import t from 'tap'
 import { projectRoot } from '../lab/layout.ts'
 import { must } from '../lab/run.ts'
 import { groups, topCommands } from '../src/cli/registry.ts'
+import { builtVersion } from './support/built-version.ts'
 
 t.setTimeout(300_000)
 const folder = mkdtempSync(join(tmpdir(), 'install-'))
@@ -30,7 +31,7 @@ const page = (name: string) => readFileSync(installed(`share/man/${name}`), 'utf
 await run('install.sh')
 
 t.test('installed programs run', async (t) => {
-  const { version } = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8')) as { version: string }
+  const { version } = builtVersion()
   t.equal(await must([installed('bin/swarmctl'), '--version']), `swarmctl version ${version}\n`)
   t.equal(await must([installed('bin/swarmd'), '--version']), `${version}\n`)
 })

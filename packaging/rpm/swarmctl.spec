@@ -46,5 +46,5 @@ fi
 ! [ -d /run/systemd/system ] || systemctl daemon-reload
 
 %changelog
-* %(LC_ALL=C date -u +'%%a %%b %%d %%Y') The swarmctl authors <swarmctl@localhost> - @VERSION@-1
+* %(LC_ALL=C date -u -d "@${SOURCE_DATE_EPOCH:-$(date +%%s)}" +'%%a %%b %%d %%Y') The swarmctl authors <swarmctl@localhost> - @VERSION@-1
 - See /usr/share/doc/swarmctl/changelog.gz

@@ -23,6 +23,9 @@ t.test('node ls shows the version of swarmd if a node reports one', async (t) =>
   t.notMatch(await list('--format', 'json'), 'SwarmdVersion', 'as docker prints it')
   t.match(await list('-q'), /^\S+\nw1\nw2\n$/)
   t.equal(await list('--format', '{{.Hostname}} {{.SwarmdVersion}}'), 'manager-1 \nw1 0.2.0\nw2 \n')
+  const description = { Hostname: 'w3', Engine, SwarmdVersion: '0.2.0' }
+  cluster.apply([{ kind: 'create', object: aNode('w3', { description, olderLevel: 11 }) }])
+  t.match(await list(), /w3 .* 0\.3\.0\n$/, 'the programs of 0.3.0 report 0.2.0')
 })
 
 t.test('node ls shows disk pressure in a last column, and keeps the status; info warns', async (t) => {

@@ -1,7 +1,6 @@
 // A bare Debian 12 without Node.js or an engine installs the .deb of a release and runs a stack. The other packages:
 // soak/packages.test.ts. A checkout on such a machine: soak/fresh-checkout.test.ts.
 
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { debianMirror } from '../../lab/engine-releases.ts'
@@ -9,6 +8,7 @@ import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { ARCHITECTURE, machineRoot, tryPackages } from '../e2e/support/package-machine.ts'
 import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
+import { builtVersion } from '../support/built-version.ts'
 
 t.setTimeout(FILE_TIMEOUT_MS)
 
@@ -17,8 +17,7 @@ t.test('the package of a release runs without Node.js', async (t) => {
   const limit = { timeoutMs: FILE_TIMEOUT_MS }
   await must([join(projectRoot, 'scripts/package.sh'), '--quick', ARCHITECTURE], limit)
   await must(['mmdebstrap', '--quiet', '--variant=minbase', 'bookworm', root, await debianMirror()], limit)
-  const { version } = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8')) as { version: string }
-  const deb = join(projectRoot, `dist/packages/swarmctl_${version}_${ARCHITECTURE}.deb`)
+  const deb = join(projectRoot, `dist/packages/swarmctl_${builtVersion().packageVersion}_${ARCHITECTURE}.deb`)
   const { facts, output } = await tryPackages(root, deb, ['--bare', 'deb'], FILE_TIMEOUT_MS)
   t.same(
     facts,

@@ -6,7 +6,7 @@ import { copyProject } from '../support/project-copy.ts'
 
 t.setTimeout(1_800_000)
 const project = await copyProject(t, { bare: true })
-const { version } = JSON.parse(project.read('package.json')) as { version: string }
+const version = await project.version()
 const PROGRAMS = [`swarmctl version ${version}`, version, `swarmd-net version ${version}`]
 
 t.test('npm installs the programs from the address of a git repository', async (t) => {

@@ -12,6 +12,7 @@ const NAMES = [
   'CHANGELOG.md',
   'README.md',
   'LICENSE',
+  '.gitattributes',
   '.gitignore',
   'scripts',
   'src',
@@ -23,6 +24,8 @@ const NETWORK = /^(https?_proxy|no_proxy|node_extra_ca_certs|npm_config_(cafile|
 export interface ProjectCopy {
   readonly path: string
   readonly read: (name: string) => string
+  /** The version that a build of the present commit should report. */
+  readonly version: () => Promise<string>
   /** Runs a program in the clone, without the settings that npm passes to tests. */
   readonly run: (...argv: readonly string[]) => Promise<string>
   /** Installs a package like `npm install --global`, and returns the output of `--version` for each program. */
@@ -54,6 +57,10 @@ export async function copyProject(
   return {
     path,
     read: (name) => readFileSync(join(path, name), 'utf8'),
+    version: async () => {
+      const { version } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8')) as { version: string }
+      return `${version}+${(await run('git', 'rev-parse', 'HEAD')).slice(0, 8)}`
+    },
     run,
     install: async (what, ...flags) => {
       const prefix = mkdtempSync(join(folder, 'prefix-'))

@@ -10,6 +10,7 @@ import {
 } from '../../api/defaults.ts'
 import { pressureText } from '../../api/disk-pressure.ts'
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
 import { listenWarning } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
@@ -228,6 +229,12 @@ function withMessage({ status, dataPath, description }: Node): { readonly Messag
   return message === '' ? {} : { Message: message }
 }
 
+/** The programs of 0.3.0 report 0.2.0, and differ from those only in their feature level. */
+function swarmdVersion({ description, olderLevel, manager }: Node): string | undefined {
+  const level = olderLevel ?? manager?.featureLevel
+  return description.SwarmdVersion === '0.2.0' && level === LEVELS.notifications ? '0.3.0' : description.SwarmdVersion
+}
+
 const encodeBareNode = encodedOnce((stored: Node) => {
   const { description, status, spec } = stored
   return {
@@ -245,7 +252,7 @@ const encodeBareNode = encodedOnce((stored: Node) => {
       Engine: description.Engine ?? {},
       TLSInfo: description.TLSInfo ?? {},
       ...(description.DiskPressure && { DiskPressure: description.DiskPressure }),
-      ...(description.SwarmdVersion && { SwarmdVersion: description.SwarmdVersion }),
+      ...(description.SwarmdVersion && { SwarmdVersion: swarmdVersion(stored) }),
     },
     Status: {
       State: status.state,

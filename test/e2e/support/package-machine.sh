@@ -52,7 +52,7 @@ leave() {
 
 # The API answers before the node has a session, in which it reports its version.
 reports_its_version() {
-  [ "$(swarmctl node ls --format '{{.SwarmdVersion}}')" = "$(dpkg-query -W -f '${Version}' swarmctl)" ]
+  [ "$(swarmctl node ls --format '{{.SwarmdVersion}}')" = "$(swarmd --version)" ]
 }
 
 deb() {
