@@ -1,6 +1,7 @@
 // Maps the error codes of all layers to the HTTP statuses that Docker uses.
 
 import { errorCode } from '../lib/errors.ts'
+import { REPOSITORY_STATUS } from './backups/repository-errors.ts'
 
 const STATUS: Readonly<Record<string, number>> = {
   // codes of the API
@@ -64,6 +65,7 @@ const STATUS: Readonly<Record<string, number>> = {
   BACKUP_DAMAGED: 400,
   BACKUP_NEWER: 400,
   BACKUP_TOO_LARGE: 507,
+  ...REPOSITORY_STATUS,
   // consensus
   NOT_LEADER: 503,
   NO_LEADER: 503,

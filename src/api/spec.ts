@@ -330,6 +330,8 @@ export interface NodeDescription {
   readonly Proxy?: ProxyReport
   /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no commands about volumes. */
   readonly VolumeProblem?: string
+  /** Why the node cannot run restic; empty if it can. undefined if the node takes no commands about a repository. */
+  readonly ResticProblem?: string
   /** what the node has at the paths that services bind; undefined from older workers */
   readonly BindSources?: BindSourceStates
 }

@@ -26,6 +26,7 @@ import type { DataPlane } from '../overlay/control/client.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { AssignmentReceiver } from './assignments/assignment-receiver.ts'
 import { type AssignedObject, AssignmentSet } from './assignments/assignment-set.ts'
+import type { NodeBackups } from './backups/node-backups.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { ImagePrefetcher } from './images/image-prefetcher.ts'
 import { ImageRequests } from './images/image-requests.ts'
@@ -66,6 +67,8 @@ export interface AgentOptions {
   readonly volumes?: NodeVolumes
   /** executes the leader's commands about images; undefined if the node does not support them */
   readonly images?: NodeImages
+  /** executes the leader's commands about a restic repository; undefined if the node does not support them */
+  readonly backups?: NodeBackups
   /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
   readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
   /** sockets for direct connections to other nodes; undefined: all transfers of this node pass through the leader */
@@ -183,6 +186,7 @@ export class Agent {
       ask: async () => ({
         ...(await options.executor.describe()),
         ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
+        ...(options.backups && { ResticProblem: await options.backups.problem() }),
       }),
       hasAttachments: () => !this.attachments().every(isStoppedAttachment),
       onChange: () => this.#describer.changed(),
@@ -383,6 +387,7 @@ export class Agent {
       localApi,
       volumes,
       images: this.#options.images,
+      backups: this.#options.backups,
       links: this.#options.peerSockets && new NodeLinks(this.#options.peerSockets, clock),
       clock,
       log,

@@ -41,7 +41,14 @@ function withText(value: Fields, name: string): Fields {
 }
 
 function description(value: unknown): Fields {
-  const problems = ['VolumeProblem', 'BackupProblem', 'ClearKeys', 'EngineProblem', 'CertificateExpires']
+  const problems = [
+    'VolumeProblem',
+    'ResticProblem',
+    'BackupProblem',
+    'ClearKeys',
+    'EngineProblem',
+    'CertificateExpires',
+  ]
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(
     withText,
     withBindSources(withTroubles(fields(value, 'description'))),

@@ -9,6 +9,7 @@ import { ALIVE_EVERY_MS } from '../../api/volumes/commands.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { applyBackupCommand, isBackupCommand, type NodeBackups } from '../backups/node-backups.ts'
 import type { Executor } from '../executor.ts'
 import type { NodeLinks } from '../links/node-links.ts'
 import { applyVolumeCommand, type NodeVolumes, unknownCommand } from '../volumes/node-volumes.ts'
@@ -19,6 +20,7 @@ export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSig
 export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
   readonly images?: NodeImages | undefined
+  readonly backups?: NodeBackups | undefined
   readonly executor?: Pick<Executor, 'fetchImage'> | undefined
   readonly links?: NodeLinks | undefined
   readonly clock: Clock
@@ -56,7 +58,7 @@ export async function serveCommand(
 }
 
 function apply(
-  { volumes, images, executor, links }: CommandParts,
+  { volumes, images, backups, executor, links }: CommandParts,
   command: NodeCommand,
   tunnel: Tunnel,
   bytes: Duplex,
@@ -66,6 +68,7 @@ function apply(
   if (command.kind === 'fetch-image') return fetchImage(known(executor), command, signal)
   if (command.kind === 'list-image' || command.kind === 'send-image' || command.kind === 'load-image')
     return known(images)(command, bytes, signal)
+  if (isBackupCommand(command)) return applyBackupCommand(known(backups), command, tunnel, signal)
   return applyVolumeCommand(known(volumes), command, tunnel, bytes, signal)
 }
 

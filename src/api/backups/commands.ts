@@ -1,0 +1,114 @@
+// The leader's commands that make a node run restic. They travel like the commands about volumes (api/volumes/commands.ts), and fail with
+// the codes of repository-errors.ts. Commands that only read take no lock, and so write nothing to the repository.
+
+import type { SourceVolume } from '../volumes/commands.ts'
+import type { Lineage } from '../volumes/lineage.ts'
+import type { KnownRepository, RepositoryAccess } from './repository-access.ts'
+import type { ImageSubject, SnapshotOrigin, StateSubject, VolumeIdentity } from './snapshot-tags.ts'
+
+/** The folder in which a snapshot has a volume's files, and the file in which it has an image. */
+export const VOLUME_FOLDER = 'data'
+export const IMAGE_FILE = 'image.tar'
+
+interface InRepository {
+  readonly repository: KnownRepository
+}
+
+interface Storing extends InRepository {
+  readonly origin: SnapshotOrigin
+  /** The leader's time. The node adds what passes until it reads the data, so its own clock does not count. */
+  readonly nowMs: number
+}
+
+export interface VolumeToStore {
+  readonly source: SourceVolume
+  readonly identity: VolumeIdentity
+  /** the volume's copy hook; empty: none */
+  readonly hook: string
+}
+
+export type BackupCommand =
+  /**
+   * Answers with an OpenedRepository. With `creates`, the node creates the repository if the address has none. With `addedPassword`, it
+   * adds a key. Without both, it writes nothing.
+   */
+  | {
+      readonly kind: 'open-repository'
+      readonly access: RepositoryAccess
+      readonly creates?: boolean
+      readonly addedPassword?: string
+    }
+  /** Fails if the node cannot use the repository. */
+  | ({ readonly kind: 'probe-repository' } & InRepository)
+  /** Sends the snapshots of all clusters as bytes: a ListedSnapshot in each line of JSON. */
+  | ({ readonly kind: 'list-snapshots' } & InRepository)
+  /** Reads the volumes at one moment, resumes their containers, and stores a snapshot of each. Answers with StoredVolumes. */
+  | ({
+      readonly kind: 'store-volumes'
+      readonly volumes: readonly VolumeToStore[]
+      readonly maxPauseMs: number
+    } & Storing)
+  /**
+   * Stores the tunnel's bytes as the file `name`, and the texts of `beside` as further files. They pass the node's disk, so they must be
+   * encrypted already. Answers with a StoredSnapshot.
+   */
+  | ({
+      readonly kind: 'store-files'
+      readonly subject: StateSubject
+      readonly name: string
+      readonly beside: Readonly<Record<string, string>>
+    } & Storing)
+  /** Stores what `docker save` gives for the image's name, as IMAGE_FILE. Answers with a StoredSnapshot. */
+  | ({ readonly kind: 'store-image'; readonly subject: ImageSubject } & Storing)
+  /** Sends a file of a snapshot as bytes. They are complete only if the command succeeds. */
+  | ({ readonly kind: 'fetch-file'; readonly snapshotId: string; readonly name: string } & InRepository)
+  /**
+   * Makes a snapshot the complete copy `generation` of the volume with the record `id`, which `install` can use. Without `lineage`, the
+   * installed volume counts as having none of the writes that it replaces. Does nothing if that copy has this snapshot already, and never
+   * touches another generation. Sends `progress` notes, whose percentage refers to `sizeBytes`.
+   */
+  | ({
+      readonly kind: 'download-volume'
+      readonly snapshotId: string
+      readonly sizeBytes: number
+      readonly id: string
+      readonly generation: number
+      readonly lineage?: Lineage | undefined
+    } & InRepository)
+  /** Removes snapshots, but not their data. Succeeds only if all are gone. */
+  | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)
+  | ({ readonly kind: 'prune-repository' } & InRepository)
+  /** Checks the structure, and reads one of `parts` parts of the data, counted from 1. Fails with REPOSITORY_DAMAGED. */
+  | ({ readonly kind: 'check-repository'; readonly part: number; readonly parts: number } & InRepository)
+  /** Answers with the ids of the locks. */
+  | ({ readonly kind: 'list-locks' } & InRepository)
+  /** Removes all locks, or those that restic takes for stale: older than 30 minutes by the node's clock, or of its own ended processes. */
+  | ({ readonly kind: 'unlock-repository'; readonly all: boolean } & InRepository)
+  /** Deletes the local copies that `store-volumes` has left for the next run, except those of the volumes with these names. */
+  | { readonly kind: 'trim-local-copies'; readonly keep: readonly string[] }
+
+export type BackupCommandOf<K extends BackupCommand['kind']> = Extract<BackupCommand, { kind: K }>
+
+export interface OpenedRepository {
+  readonly id: string
+  readonly isNew: boolean
+  /** the id of the added key */
+  readonly keyId?: string | undefined
+  /** for SFTP with a key: the value for `RepositoryAccess.sshHostKeys` */
+  readonly sshHostKeys?: string | undefined
+}
+
+export interface StoredSnapshot {
+  /** 64 hexadecimal digits */
+  readonly snapshotId: string
+  readonly timeMs: number
+  readonly sizeBytes: number
+  /** the data that the repository did not have yet, before compression */
+  readonly addedBytes: number
+}
+
+export interface StoredVolumes {
+  readonly pauseMs: number
+  /** in the order of the command's volumes */
+  readonly snapshots: readonly StoredSnapshot[]
+}

@@ -1,0 +1,128 @@
+// Sends a node the commands about a repository that have an answer or carry bytes, and validates the answers. The other commands of
+// api/backups/commands.ts need only `NodeCommands.call`.
+
+import type {
+  BackupCommand,
+  BackupCommandOf,
+  OpenedRepository,
+  StoredSnapshot,
+  StoredVolumes,
+} from '../../api/backups/commands.ts'
+import { parseSnapshot, SNAPSHOT_ID, type Snapshot } from '../../api/backups/snapshot-tags.ts'
+import type { Progress } from '../../api/volumes/commands.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { NodeCommands } from './node-commands.ts'
+
+const MAX_LIST_BYTES = 128 * 1024 * 1024
+const MAX_LOCKS = 100_000
+
+type Fields<K extends BackupCommand['kind']> = Omit<BackupCommandOf<K>, 'kind'>
+
+/** Each method throws the node's CodedError, STREAM_LOST, or MALFORMED if the answer is invalid. */
+export class BackupCommands {
+  readonly #commands: NodeCommands
+  readonly #nodeId: string
+  readonly #signal: AbortSignal
+
+  constructor(commands: NodeCommands, nodeId: string, signal: AbortSignal) {
+    this.#commands = commands
+    this.#nodeId = nodeId
+    this.#signal = signal
+  }
+
+  async open(fields: Fields<'open-repository'>): Promise<OpenedRepository> {
+    const answer = await this.#call({ kind: 'open-repository', ...fields })
+    const { id, isNew, keyId, sshHostKeys } = (answer ?? {}) as OpenedRepository
+    const hasKey = fields.addedPassword === undefined || isId(keyId)
+    if (!isId(id) || !hasKey || typeof (sshHostKeys ?? '') !== 'string') throw malformed()
+    return { id, isNew: isNew === true, ...(isId(keyId) && { keyId }), ...(sshHostKeys && { sshHostKeys }) }
+  }
+
+  /** The snapshots of all clusters whose tags are valid. */
+  async list(fields: Fields<'list-snapshots'>): Promise<readonly Snapshot[]> {
+    const snapshots: Snapshot[] = []
+    let rest = ''
+    let sizeBytes = 0
+    await this.#read({ kind: 'list-snapshots', ...fields }, (chunk) => {
+      sizeBytes += chunk.length
+      if (sizeBytes > MAX_LIST_BYTES)
+        throw new CodedError(
+          'RESOURCE_EXHAUSTED',
+          'the list of snapshots exceeds 128 MiB: remove some with "restic forget"',
+        )
+      // Valid tags are ASCII, so a character that is split between two chunks does no harm.
+      const lines = (rest + chunk.toString('latin1')).split('\n')
+      rest = lines.pop() ?? ''
+      snapshots.push(...lines.flatMap((line) => parseSnapshot(parseLine(line)) ?? []))
+    })
+    return snapshots
+  }
+
+  async storeVolumes(fields: Fields<'store-volumes'>): Promise<StoredVolumes> {
+    const { pauseMs, snapshots } = ((await this.#call({ kind: 'store-volumes', ...fields })) ?? {}) as StoredVolumes
+    if (!isCount(pauseMs) || !Array.isArray(snapshots) || snapshots.length !== fields.volumes.length) throw malformed()
+    return { pauseMs, snapshots: snapshots.map(parseStored) }
+  }
+
+  storeFiles(fields: Fields<'store-files'>, bytes: Uint8Array): Promise<StoredSnapshot> {
+    return this.#commands.during(this.#nodeId, { kind: 'store-files', ...fields }, this.#signal, async (open) => {
+      open.tunnel.end(bytes)
+      return parseStored((await open.expect('done')).result)
+    })
+  }
+
+  async storeImage(fields: Fields<'store-image'>): Promise<StoredSnapshot> {
+    return parseStored(await this.#call({ kind: 'store-image', ...fields }))
+  }
+
+  download(fields: Fields<'download-volume'>, onProgress: (progress: Progress) => void): Promise<void> {
+    return this.#commands.during(this.#nodeId, { kind: 'download-volume', ...fields }, this.#signal, async (open) => {
+      await open.expect('done', onProgress)
+    })
+  }
+
+  async locks(fields: Fields<'list-locks'>): Promise<readonly string[]> {
+    const ids = await this.#call({ kind: 'list-locks', ...fields })
+    if (!Array.isArray(ids) || ids.length > MAX_LOCKS || !ids.every(isId)) throw malformed()
+    return ids
+  }
+
+  #call(command: BackupCommand): Promise<unknown> {
+    return this.#commands.call(this.#nodeId, command, this.#signal)
+  }
+
+  #read(command: BackupCommand, take: (chunk: Buffer) => void): Promise<void> {
+    return this.#commands.during(this.#nodeId, command, this.#signal, async ({ tunnel, expect }) => {
+      const read = async (): Promise<void> => {
+        for await (const chunk of tunnel.iterator({ destroyOnReturn: false })) take(chunk as Buffer)
+      }
+      await Promise.all([expect('done'), read()])
+    })
+  }
+}
+
+function parseStored(value: unknown): StoredSnapshot {
+  const { snapshotId, timeMs, sizeBytes, addedBytes } = (value ?? {}) as StoredSnapshot
+  if (!isId(snapshotId) || ![timeMs, sizeBytes, addedBytes].every(isCount)) throw malformed()
+  return { snapshotId, timeMs, sizeBytes, addedBytes }
+}
+
+function parseLine(line: string): unknown {
+  try {
+    return JSON.parse(line)
+  } catch {
+    throw malformed()
+  }
+}
+
+function isId(value: unknown): value is string {
+  return typeof value === 'string' && SNAPSHOT_ID.test(value)
+}
+
+function isCount(value: number): boolean {
+  return Number.isSafeInteger(value) && value >= 0
+}
+
+function malformed(): CodedError {
+  return new CodedError('MALFORMED', "the node's answer about the repository is invalid")
+}
