@@ -126,7 +126,6 @@ lab_programs() {
     need mmdebstrap mmdebstrap # a machine made anew: test/soak/fresh-machine.test.ts
     need qemu-system-x86_64 qemu-system-x86 # a machine with its own kernel: test/soak/booted.test.ts
     need mke2fs e2fsprogs
-    need restic restic
     need rpmlint rpmlint
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
@@ -135,6 +134,9 @@ lab_programs() {
     have prometheus-alertmanager || need_unpacked prometheus-alertmanager prometheus-alertmanager
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
     from_conda docker-compose 5.5.1 "the comparison with Docker Compose is skipped"
+    from_conda restic 0.18.1 "backups are tested only with Debian's restic"
+    from_conda seaweedfs 4.18 "the tests with an S3 server are skipped"
+    have rclone || need_unpacked rclone rclone # an append-only store
     have nginx || need_unpacked nginx nginx
   fi
   if [ "${1-}" = --bench ]; then
@@ -150,6 +152,7 @@ lab_programs() {
     need ping iputils-ping
     need pkill procps
     need python3 python3
+    need restic restic
     need rpm rpm
     need setfacl acl
     need setfattr attr

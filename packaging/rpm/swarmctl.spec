@@ -6,7 +6,7 @@ License: Apache-2.0
 Group: System Environment/Daemons
 Packager: The swarmctl authors <swarmctl@localhost>
 Requires: iproute, nftables, iptables, conntrack-tools, procps-ng, util-linux, libstdc++.so.6()(64bit)
-Recommends: (docker-ce or moby-engine), wireguard-tools, rsync
+Recommends: (docker-ce or moby-engine), wireguard-tools, rsync, restic
 # the programs are finished: no stripping, no build ids, no search for what scripts need
 AutoReqProv: no
 %global __os_install_post %{nil}
