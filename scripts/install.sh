@@ -76,6 +76,7 @@ printf %s "$pending" >>"$manifest"
 
 # First what the programs need, because a running swarmd-net may start them at any moment.
 [ ! -f dist/node ] || place_program node <dist/node
+[ ! -f dist/node.LICENSE ] || place 644 "$libexec/node.LICENSE" <dist/node.LICENSE
 for addon in dist/classic-level-*.node; do place 755 "$libexec/${addon#dist/}" <"$addon"; done
 for program in swarmctl swarmd swarmd-net; do
   # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle.mjs.

@@ -28,6 +28,12 @@ export const groups: readonly GroupEntry[] = [
     load: async () => (await import('./commands/backup/commands.ts')).backupCommands,
   },
   {
+    name: 'cluster',
+    summary: 'Set up and maintain the machines of a cluster over ssh',
+    section: 'Management Commands',
+    load: async () => (await import('./commands/cluster/commands.ts')).clusterCommands,
+  },
+  {
     name: 'config',
     summary: 'Manage Swarm configs',
     section: 'Swarm Commands',

@@ -7,6 +7,11 @@ import { VERSION_OF_LABEL } from '../stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
 import { rowMaker, type Scope, type Setting } from './setting.ts'
 
+/** The label of a node that holds its ssh login. */
+export const SSH_LABEL = 'io.swarmctl.ssh'
+/** The name that `cluster create` has given a cluster. Its prefix is not that of settings, so that managers of every version store it. */
+export const CLUSTER_NAME_LABEL = 'io.swarmctl-cluster.name'
+
 const row = rowMaker({ scopes: [], level: LEVELS.basics })
 
 export const WRITTEN: readonly Setting[] = [
@@ -49,6 +54,20 @@ export const WRITTEN: readonly Setting[] = [
     pattern: /^io\.swarmctl\.data\../s,
     scopes: ['node'],
     help: 'the node has data of this service, whose constraint names the label after an import or export',
+    format: ANY_TEXT,
+    writer: 'swarmctl',
+  }),
+  row({
+    label: SSH_LABEL,
+    scopes: ['node'],
+    help: 'the ssh login with which the commands of `swarmctl cluster` reach the node',
+    format: ANY_TEXT,
+    writer: 'swarmctl',
+  }),
+  row({
+    label: CLUSTER_NAME_LABEL,
+    scopes: ['cluster'],
+    help: 'the name that `cluster create` has given the cluster',
     format: ANY_TEXT,
     writer: 'swarmctl',
   }),

@@ -4,6 +4,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
 import { isApiAddress } from '../../api/rbac/api-address.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -32,6 +33,8 @@ export interface Address {
   /** The TLS settings; undefined for a connection without TLS. */
   readonly tls: TlsFiles | undefined
   readonly contextName: string
+  /** Opens a connection to an ssh address in another way than docker does. */
+  readonly connect?: () => Duplex
 }
 
 /**
@@ -149,6 +152,7 @@ function fromContext(name: string, config: DockerConfig): Address {
  */
 function otherManagers(host: string, listed: unknown): readonly string[] {
   if (!Array.isArray(listed) || !listed.includes(host)) return []
-  const isOther = (one: unknown): one is string => typeof one === 'string' && one !== host && isApiAddress(one)
+  const isLike = host.startsWith('ssh://') ? (one: string): boolean => one.startsWith('ssh://') : isApiAddress
+  const isOther = (one: unknown): one is string => typeof one === 'string' && one !== host && isLike(one)
   return listed.filter(isOther).slice(0, LIMITS.contextAddresses)
 }

@@ -97,6 +97,7 @@ class SshAgent extends Agent {
 }
 
 function sshConnection(address: Address): Duplex {
+  if (address.connect) return address.connect()
   const advice = 'make sure the URL is valid, and swarmctl is installed on the remote host'
   return new CommandConnection('ssh', sshArguments(parseSshUrl(address.host)), advice)
 }

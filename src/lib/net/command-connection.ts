@@ -1,5 +1,5 @@
-// A connection whose other end is a program, such as `ssh`. Written data goes to the program's standard input, and read data comes from its
-// standard output.
+// An HTTP connection whose other end is a program, such as `ssh`. Written data goes to the program's standard input, and read data comes
+// from its standard output. What a login shell prints before the first answer is left out.
 
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
@@ -7,10 +7,14 @@ import { Duplex, type Readable, type Writable } from 'node:stream'
 import { CodedError, errorCode } from '../errors.ts'
 
 const MAX_STDERR_CHARACTERS = 4096
+const MAX_GREETING_BYTES = 64 * 1024
+const ANSWER_START = 'HTTP/1.'
 
 export class CommandConnection extends Duplex {
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
   #complaint = ''
+  /** the output so far; undefined once the first answer has begun */
+  #greeting: Buffer | undefined = Buffer.alloc(0)
 
   /**
    * If the program cannot be started or its exit code is not 0, the connection fails with COMMAND_FAILED. The error's
@@ -24,7 +28,7 @@ export class CommandConnection extends Duplex {
     const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'pipe'], detached: true })
     this.#child = child
     const fail = (why: string) => {
-      const text = this.#complaint.trim()
+      const text = this.#complaint.trim() || (this.#greeting?.toString().trim() ?? '')
       const command = `command [${[program, ...words].join(' ')}]`
       this.destroy(new CodedError('COMMAND_FAILED', `${command} ${why}, ${advice}: stderr=${text}`))
     }
@@ -39,14 +43,25 @@ export class CommandConnection extends Duplex {
       this.#complaint = `${this.#complaint}${chunk.toString()}`.slice(-MAX_STDERR_CHARACTERS)
     })
     child.stdout.on('data', (chunk: Buffer) => {
-      if (!this.push(chunk)) child.stdout.pause()
+      const data = this.#withoutGreeting(chunk)
+      if (data && !this.push(data)) child.stdout.pause()
     })
     child.on('close', (code, signal) => {
       if (this.destroyed) return
-      if (code === 0) this.push(null)
-      else fail(`has exited with ${signal ? `signal ${signal}` : `exit status ${code}`}`)
+      if (code !== 0) return fail(`has exited with ${signal ? `signal ${signal}` : `exit status ${code}`}`)
+      if (this.#greeting?.length) this.push(this.#greeting)
+      this.push(null)
     })
     process.once('exit', this.#kill)
+  }
+
+  #withoutGreeting(chunk: Buffer): Buffer | undefined {
+    if (!this.#greeting) return chunk
+    const output = Buffer.concat([this.#greeting, chunk])
+    const start = output.indexOf(ANSWER_START)
+    const isWaiting = start < 0 && output.length <= MAX_GREETING_BYTES
+    this.#greeting = isWaiting ? output : undefined
+    return isWaiting ? undefined : output.subarray(Math.max(start, 0))
   }
 
   readonly #kill = (): void => void this.#child.kill()

@@ -1,0 +1,161 @@
+// Reads what the checks must know about a host. It changes nothing there.
+
+import type { InfoJson } from '../../../../api/docker-json.ts'
+import { tryJson } from '../../../../lib/encoding/try-json.ts'
+import type { Clock } from '../../../../lib/time/clock.ts'
+import type { HostShell } from './host-shell.ts'
+import { HOST_SWARMCTL } from './ssh-shell.ts'
+
+export type Membership =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'joining' }
+  | { readonly kind: 'worker' | 'manager'; readonly nodeId: string }
+  /** The host has the state of a cluster, but swarmd is stopped, locked or damaged. */
+  | { readonly kind: 'unusable'; readonly why: string }
+
+export interface HostAddress {
+  readonly device: string
+  readonly address: string
+  /** the address's subnet, and the other networks that are routed through its device, apart from the default route */
+  readonly networks: readonly string[]
+  readonly hasDefaultRoute: boolean
+}
+
+export interface HostFacts {
+  readonly login: string
+  readonly hostname: string
+  /** '' if the host has none */
+  readonly machineId: string
+  /** Two logins lead to the same running host if their boot ids and their machine ids are equal. */
+  readonly bootId: string
+  /** as `uname -s` prints it */
+  readonly system: string
+  /** `amd64`, `arm64`, or what `uname -m` prints */
+  readonly architecture: string
+  /** such as `2.36`; '' with another C library */
+  readonly glibc: string
+  readonly hasSystemd: boolean
+  readonly packager: 'apt' | 'rpm' | 'none'
+  /** the programs of swarmd's data plane that are not installed */
+  readonly missingPrograms: readonly string[]
+  readonly freeBytes: number
+  /** undefined without a Docker Engine. The version is '' if the engine does not tell it. */
+  readonly engine: { readonly version: string; readonly isInSwarm: boolean } | undefined
+  /** the version of the installed swarmd; '' if there is none */
+  readonly version: string
+  readonly isSwarmdRunning: boolean
+  readonly membership: Membership
+  /** such as `2377/tcp` */
+  readonly usedPorts: readonly string[]
+  readonly addresses: readonly HostAddress[]
+  /** The bounds of how far the host's clock is ahead of this machine's. */
+  readonly clockAheadMs: { readonly least: number; readonly most: number }
+}
+
+const SCRIPT = `set +e
+exec 2>/dev/null
+has() { command -v "$1" >/dev/null; }
+each() { sed "s/^/$1 /"; }
+uname -s | each system
+uname -m | each machine
+uname -n | each hostname
+each machine-id </etc/machine-id
+each boot-id </proc/sys/kernel/random/boot_id
+getconf GNU_LIBC_VERSION
+[ ! -d /run/systemd/system ] || echo systemd yes
+if has apt-get && has dpkg-deb; then echo packager apt; elif has rpm; then echo packager rpm; fi
+for program in ip nft conntrack; do has $program || echo missing $program; done
+df -Pk /usr /var | awk 'NR > 1 { print "free", $4 }'
+if has dockerd || [ -S /var/run/docker.sock ]; then
+  echo engine yes
+  dockerd --version | each dockerd
+  [ ! -f /var/lib/docker/swarm/docker-state.json ] || echo engine-swarm active
+  # A request to the socket would start a stopped engine.
+  ! systemctl is-active --quiet docker || timeout 20 docker -H unix:///var/run/docker.sock info --format '{{.Swarm.LocalNodeState}}' | each engine-swarm
+fi
+if has swarmd; then
+  swarmd --version | each swarmd
+  timeout 20 ${HOST_SWARMCTL} info --format '{{json .Swarm}}' | each swarm
+fi
+[ ! -f /var/lib/swarmd/swarm/membership.json ] || echo state yes
+cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(/.*:/, "", $2); print "tcp", $2 }' | sort -u
+cat /proc/net/udp /proc/net/udp6 | awk '$4 == "07" { sub(/.*:/, "", $2); print "udp", $2 }' | sort -u
+if has ip; then
+  ip -o address show up scope global | grep -Ev ' (temporary|deprecated) ' | awk '{ print "address", $2, $4 }'
+  { ip -o -4 route; ip -o -6 route; } | each route
+else
+  for address in $(hostname -I); do echo address "$address" "$address"; done
+fi
+date +%s | each time
+exit 0`
+
+const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' }
+
+/** @throws {HostError} */
+export async function readFacts(shell: HostShell, clock: Clock): Promise<HostFacts> {
+  const askedMs = clock.wallMs()
+  const output = await shell.run(SCRIPT)
+  return parseFacts(shell.login, output, askedMs, clock.wallMs())
+}
+
+/** @param output lines of a key, a blank and a value */
+export function parseFacts(login: string, output: string, askedMs: number, answeredMs: number): HostFacts {
+  const lines = output.split('\n')
+  const all = (key: string): readonly string[] =>
+    lines.filter((line) => line.startsWith(`${key} `)).map((line) => line.slice(key.length + 1).trim())
+  const one = (key: string): string => all(key)[0] ?? ''
+  const swarm = (tryJson(one('swarm')) ?? undefined) as InfoJson['Swarm']
+  const packager = one('packager')
+  const hostMs = Number(one('time')) * 1000
+  return {
+    login,
+    hostname: one('hostname'),
+    machineId: one('machine-id'),
+    bootId: one('boot-id'),
+    system: one('system'),
+    architecture: ARCHITECTURES[one('machine')] ?? one('machine'),
+    glibc: one('glibc'),
+    hasSystemd: one('systemd') !== '',
+    packager: packager === 'apt' || packager === 'rpm' ? packager : 'none',
+    missingPrograms: all('missing'),
+    freeBytes: Math.min(...all('free').map((kibibytes) => Number(kibibytes) * 1024)),
+    engine:
+      one('engine') === ''
+        ? undefined
+        : {
+            version: /\d+\.\d+/.exec(one('dockerd'))?.[0] ?? '',
+            isInSwarm: all('engine-swarm').some((state) => state !== '' && state !== 'inactive'),
+          },
+    version: one('swarmd').split(' ').at(-1) ?? '',
+    isSwarmdRunning: Boolean(swarm?.LocalNodeState),
+    membership: membershipOf(swarm, one('state') !== ''),
+    usedPorts: ['tcp', 'udp'].flatMap((protocol) =>
+      all(protocol).map((hex) => `${Number.parseInt(hex, 16)}/${protocol}`),
+    ),
+    addresses: all('address').map((line) => addressOf(line, all('route'))),
+    clockAheadMs: { least: hostMs - answeredMs, most: hostMs + 1000 - askedMs },
+  }
+}
+
+function membershipOf(swarm: InfoJson['Swarm'], hasState: boolean): Membership {
+  const { LocalNodeState: state = '', NodeID: nodeId = '', ControlAvailable, Error: error } = swarm ?? {}
+  if (state === 'active') return { kind: ControlAvailable ? 'manager' : 'worker', nodeId }
+  if (state === 'pending') return { kind: 'joining' }
+  if (state === 'inactive' || (state === '' && !hasState)) return { kind: 'none' }
+  return { kind: 'unusable', why: error || 'swarmd does not answer: see "journalctl -u swarmd" there' }
+}
+
+/** @param routes lines of `ip route` */
+function addressOf(line: string, routes: readonly string[]): HostAddress {
+  const [device = '', subnet = ''] = line.split(' ')
+  const [address = ''] = subnet.split('/')
+  const targets = routes
+    .filter((route) => `${route} `.includes(` dev ${device} `))
+    .map((route) => route.split(' ')[0] ?? '')
+  return {
+    device,
+    address,
+    networks: [subnet, ...targets].filter((target) => target.includes('/')),
+    hasDefaultRoute: targets.includes('default'),
+  }
+}
