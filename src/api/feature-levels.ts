@@ -87,6 +87,8 @@ export const LEVELS = {
   oneOffs: 12,
   /** nodes connect to a port of a container for `swarmctl port-forward` */
   portForward: 12,
+  /** An older manager would restore a backup for old clients without the objects that are nested in its manifest. */
+  nestedBackups: 12,
   /** An older leader would make no backup to the repository. */
   backups: 12,
 } as const

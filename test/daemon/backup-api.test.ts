@@ -1,12 +1,14 @@
 // `swarmctl swarm backup` with swarmd's API: the server sends only encrypted data, and a written backup can be opened again.
 
-import { existsSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { readBackup } from '../../src/api/backup/backup-archive.ts'
 import { run } from '../../src/cli/run.ts'
-import { newAgeKey, openAgeFile } from '../../src/lib/crypto/age-file.ts'
+import { newAgeKey, openAgeFile, sealInSlices } from '../../src/lib/crypto/age-file.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 
@@ -197,4 +199,17 @@ t.test('a stack that was removed comes back, with its secrets and networks; what
     code: 1,
     stderr: /the backup has no stack "blogg": it has blog, shop/,
   })
+})
+
+t.test('swarmctl saves a backup that it cannot read', async (t) => {
+  const future = Buffer.from('a format of the future')
+  const newer = createServer((request, response) => {
+    const recipient = new URL(request.url ?? '', 'http://swarmd').searchParams.get('recipient')
+    if (recipient === null) response.end()
+    else void sealInSlices(future, recipient, new SystemClock()).then((sealed) => response.end(sealed))
+  }).listen(join(folder, 'newer.sock'))
+  t.teardown(() => newer.close())
+  const host = `unix://${join(folder, 'newer.sock')}`
+  t.match(await swarmctl('-H', host, 'swarm', 'backup', '-o', file, '--passphrase-file', passphraseFile), { code: 0 })
+  t.same(Buffer.from(await openAgeFile(readFileSync(file), 'correct horse')), future)
 })

@@ -3,13 +3,15 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
 import t from 'tap'
-import { packBackup, readBackup } from '../../src/api/backup/backup-archive.ts'
+import { packBackup, packNestedBackup, parseManifest, readBackup } from '../../src/api/backup/backup-archive.ts'
 import { allObjects, KINDS, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject } from '../../src/api/objects.ts'
 import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { createKey, createRequest } from '../../src/lib/crypto/x509.ts'
 import { decode } from '../../src/lib/encoding/codec.ts'
+import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -165,6 +167,22 @@ t.test('docker events tell nothing of users, exceptions, audit records and revis
   store.subscribe((events) => types.push(...events.flatMap((event) => clusterEvent(store, event, 0)?.type ?? [])))
   for (const kind of OBJECT_KINDS) await create(SAMPLES[kind][0])
   t.same(types, ['node', 'service', 'network', 'secret', 'config', 'certificate', 'release'])
+})
+
+t.test('a backup for an old client shows only kinds that it knows, and holds all', async (t) => {
+  const packed = async (featureLevel: number) => {
+    const others = OBJECT_KINDS.filter((kind) => kind !== 'cluster').map((kind) => SAMPLES[kind][0])
+    const state = { index: 7, objects: [{ ...SAMPLES.cluster[0], featureLevel }, ...others] }
+    const archive = await packNestedBackup(state, clock)
+    const [manifest] = await readTar(gunzipSync(archive))
+    return { state, archive, format: parseManifest(manifest!.data).format }
+  }
+  const { state, archive, format } = await packed(OWN_FEATURE_LEVEL)
+  t.equal(format, 2)
+  const [read, whole] = [await readBackup(archive), await readBackup(await packBackup(state, clock))]
+  t.same(read.objects, whole.objects)
+  t.same({ ...read.manifest, createdAt: '' }, { ...whole.manifest, createdAt: '' })
+  t.equal((await packed(11)).format, whole.manifest.format, 'but not while 0.3.0 would restore only a part of it')
 })
 
 t.test('older data has the hash, snapshot and backup files that managers of feature level 8 give it', async (t) => {

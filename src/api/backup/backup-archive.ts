@@ -10,6 +10,7 @@ import { type StreamedFile, tarStream } from '../../lib/encoding/write-tar.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../../lib/time/clock.ts'
 import { VERSION } from '../../lib/version.ts'
+import { hasFeature } from '../feature-levels.ts'
 import { formatFor, isKnownFormat, KINDS, NEWEST_FORMAT, OBJECT_KINDS } from '../kinds/kinds.ts'
 import type { ObjectKind, StoreObject } from '../objects.ts'
 
@@ -19,6 +20,8 @@ export const MAX_BACKUP_BYTES = 512 * 1024 * 1024
 const MANIFEST = 'manifest.json'
 const KINDS_IN_ORDER = OBJECT_KINDS.toSorted((a, b) => KINDS[a].backup.place - KINDS[b].backup.place)
 const OBJECTS_PER_SLICE = 100
+/** The newest format that every released swarmctl can read. */
+const CLIENTS_FORMAT = 2
 
 /** The cluster's state after the Raft log entry `index`. */
 export interface BackupState {
@@ -35,13 +38,31 @@ export interface Backup extends BackupState {
  * do not affect the backup, because stored objects are immutable.
  * @throws {CodedError} BACKUP_TOO_LARGE, NO_CLUSTER
  */
-export async function packBackup({ index, objects }: BackupState, clock: Clock): Promise<Buffer> {
+export function packBackup(state: BackupState, clock: Clock): Promise<Buffer> {
+  return pack(state, clock)
+}
+
+/**
+ * Packs the state for a swarmctl before 0.4.0, which saves only a backup that it can read. Objects of newer formats go into a second
+ * archive in the manifest, which such a client ignores. So does an older swarmd, but it refuses the cluster's feature level; below that
+ * level, nothing is nested.
+ * @throws {CodedError} BACKUP_TOO_LARGE, NO_CLUSTER
+ */
+export async function packNestedBackup({ index, objects }: BackupState, clock: Clock): Promise<Buffer> {
+  const isNewer = ({ kind }: StoreObject): boolean => KINDS[kind].format > CLIENTS_FORMAT
+  const cluster = objects.find((object) => object.kind === 'cluster')
+  if (!cluster || !hasFeature(cluster, 'nestedBackups')) return await pack({ index, objects }, clock)
+  const nested = await pack({ index, objects: [cluster, ...objects.filter(isNewer)] }, clock)
+  return await pack({ index, objects: objects.filter((object) => !isNewer(object)) }, clock, nested.toString('base64'))
+}
+
+async function pack({ index, objects }: BackupState, clock: Clock, nested?: string): Promise<Buffer> {
   const cluster = objects.find((object) => object.kind === 'cluster')
   if (!cluster) throw new CodedError('NO_CLUSTER', 'this manager has not caught up with the cluster yet')
   const wallMs = clock.wallMs()
   const parts: BackupPart[] = []
   const files: StreamedFile[] = []
-  let sizeBytes = 0
+  let sizeBytes = nested?.length ?? 0
   for (const kind of KINDS_IN_ORDER) {
     const { format, backup } = KINDS[kind]
     const hash = createHash('sha256')
@@ -70,6 +91,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     createdAt: formatTime(wallMs),
     featureLevel: cluster.featureLevel,
     parts,
+    ...(nested !== undefined && { nested }),
   }
   const first = { name: MANIFEST, data: Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`) }
   const packed: Buffer[] = []
@@ -84,6 +106,18 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
  * @throws {CodedError} BACKUP_DAMAGED, BACKUP_NEWER, BACKUP_TOO_LARGE
  */
 export async function readBackup(archive: Uint8Array): Promise<Backup> {
+  const outer = await readArchive(archive)
+  if (outer.manifest.nested === undefined) return outer
+  const inner = await readArchive(Buffer.from(outer.manifest.nested, 'base64'))
+  const newer = inner.manifest.parts.filter(({ name }) => !outer.manifest.parts.some((part) => part.name === name))
+  return {
+    manifest: { ...inner.manifest, parts: [...outer.manifest.parts, ...newer] },
+    index: outer.index,
+    objects: outer.objects.concat(inner.objects.filter(({ kind }) => kind !== 'cluster')),
+  }
+}
+
+async function readArchive(archive: Uint8Array): Promise<Backup> {
   const [first, ...files] = await unpack(archive)
   if (first?.name !== MANIFEST) throw damagedBackup(`${MANIFEST} is not its first file`)
   const manifest = parseManifest(first.data)
@@ -162,6 +196,8 @@ export interface BackupManifest {
   /** the cluster's feature level; managers with a lower one cannot load the backup */
   readonly featureLevel: number
   readonly parts: readonly BackupPart[]
+  /** a second archive in base64; see `packNestedBackup` */
+  readonly nested?: string
 }
 
 /** @throws {CodedError} BACKUP_NEWER, BACKUP_DAMAGED */
@@ -172,7 +208,7 @@ export function parseManifest(bytes: Uint8Array): BackupManifest {
   } catch (error) {
     throw damagedBackup('its manifest is not JSON', error)
   }
-  const { format, version, clusterId, index, createdAt, featureLevel, parts } = value
+  const { format, version, clusterId, index, createdAt, featureLevel, parts, nested } = value
   if (isCount(format) && format > NEWEST_FORMAT) {
     throw new CodedError(
       'BACKUP_NEWER',
@@ -188,10 +224,11 @@ export function parseManifest(bytes: Uint8Array): BackupManifest {
     Number.isNaN(parseTime(createdAt)) ||
     !isCount(featureLevel) ||
     !Array.isArray(parts) ||
-    !parts.every(isPart)
+    !parts.every(isPart) ||
+    (nested !== undefined && typeof nested !== 'string')
   )
     throw damagedBackup('its manifest lacks a field')
-  return { format, version, clusterId, index, createdAt, featureLevel, parts }
+  return { format, version, clusterId, index, createdAt, featureLevel, parts, ...(nested !== undefined && { nested }) }
 }
 
 function damagedBackup(why: string, cause?: unknown): CodedError {

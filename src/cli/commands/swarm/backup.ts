@@ -1,7 +1,7 @@
 // `swarmctl swarm backup` writes the state of the cluster to an encrypted file, or shows the contents of such a file.
 
 import { once } from 'node:events'
-import { type Backup, readBackup } from '../../../api/backup/backup-archive.ts'
+import type { Backup } from '../../../api/backup/backup-archive.ts'
 import { KINDS } from '../../../api/kinds/kinds.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { newAgeKey, openAgeFile, sealWithPassphrase } from '../../../lib/crypto/age-file.ts'
@@ -9,6 +9,7 @@ import { errorMessage } from '../../../lib/errors.ts'
 import { syncOutput, writeFileDurably } from '../../../lib/files/durable-file.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
+import { VERSION } from '../../../lib/version.ts'
 import type { Command, Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
@@ -41,17 +42,20 @@ async function sealedBackup(context: Context, flags: Flags, client: ApiClient): 
   if (recipient !== '') return await fetchBackup(client, flags, recipient)
   const secret = flags.on('unlock-key') ? await unlockKey(client) : await newPassphrase(context, flags)
   // The manager encrypts a backup only with a public key, never with a passphrase. So swarmctl sends a temporary public key, decrypts the
-  // answer, and encrypts it again with the passphrase.
+  // answer, and encrypts it again with the passphrase. The decryption proves that the answer is whole. Its content is not read, because a
+  // newer manager may write a format that this version does not know.
   const key = await newAgeKey()
   const archive = await openAgeFile(await fetchBackup(client, flags, key.recipient), key.identity)
-  await readBackup(archive)
   return await sealWithPassphrase(archive, secret)
 }
 
 async function fetchBackup(client: ApiClient, flags: Flags, recipient: string): Promise<Buffer> {
   const snapshot = flags.uint('snapshot')
   const path = snapshot === undefined ? '/swarmd/backup' : `/swarmd/snapshots/${snapshot}/backup`
-  const response = await client.stream('GET', path, { query: { recipient } })
+  const response = await client.stream('GET', path, {
+    query: { recipient },
+    headers: { 'User-Agent': `swarmctl/${VERSION}` },
+  })
   const sealed = Buffer.concat(await response.toArray())
   if (sealed.length === Number(response.headers['content-length'])) return sealed
   throw new CliError('the connection to the manager ended before the backup was whole')
