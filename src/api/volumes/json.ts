@@ -8,7 +8,16 @@ export interface VolumeJson {
   readonly NodeID: string
   readonly Node: string
   readonly Labels: Labels
-  readonly State: 'in use' | 'idle' | 'unused' | 'kept' | 'moving' | 'missing' | 'unreachable' | 'diverged'
+  readonly State:
+    | 'in use'
+    | 'idle'
+    | 'unused'
+    | 'kept'
+    | 'moving'
+    | 'restoring'
+    | 'missing'
+    | 'unreachable'
+    | 'diverged'
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
   /** when a task last used the volume; empty if no task is known to have used it */
@@ -31,6 +40,23 @@ export interface VolumeJson {
     readonly Cause: string
     /** a warning that says why the volume's tasks may not work on the target node */
     readonly Warning?: string
+  }
+  /** An unfinished restore. `Node` is empty until one is chosen, and `Status` says what the restore does or waits for. */
+  readonly Restore?: {
+    readonly ID: string
+    readonly Snapshot: string
+    readonly TakenAt: string
+    readonly Node: string
+    readonly Phase: 'waiting' | 'downloading' | 'stopping' | 'installing'
+    readonly Status: string
+  }
+  /** The last completed restore. `KeptAs` is the replaced data as `node/name`, once a node has reported it. */
+  readonly Restored?: {
+    readonly ID: string
+    readonly Snapshot: string
+    readonly TakenAt: string
+    readonly At: string
+    readonly KeptAs?: string
   }
   readonly Transfer?: TransferJson
   /** set while a task that will use the volume again is not running yet */

@@ -4,6 +4,7 @@
 import type { VolumeBackup } from '../backup/records.ts'
 import type { Labels } from '../spec.ts'
 import type { Lineage, Reached } from './lineage.ts'
+import type { VolumeRestore, VolumeRestored } from './restore.ts'
 
 export interface VolumeRecord {
   /** `Name` is the volume's name in the engine, or the source path of a bind mount */
@@ -57,6 +58,8 @@ export interface VolumeRecord {
   readonly copyRequests: readonly string[]
   readonly move?: VolumeMove | undefined
   readonly recovery?: VolumeRecovery | undefined
+  readonly restore?: VolumeRestore | undefined
+  readonly restored?: VolumeRestored | undefined
   readonly problem?: VolumeProblem | undefined
   readonly backup?: VolumeBackup | undefined
 }
@@ -101,9 +104,9 @@ export interface VolumeMove {
   readonly toNodeId: string
   /**
    * `gathering`: a task needs the volume together with one of the target node. With `failover` (automatic) and `recovery` (by hand), the
-   * data comes from a copy and not from the volume.
+   * data comes from a copy and not from the volume. With `restore`, it comes from a snapshot, and the target may be the volume's own node.
    */
-  readonly cause: 'user' | 'drain' | 'rebalance' | 'gathering' | 'failover' | 'recovery'
+  readonly cause: 'user' | 'drain' | 'rebalance' | 'gathering' | 'failover' | 'recovery' | 'restore'
   /** `copying`: the tasks still run. `stopping`: they stop, then the rest is copied. `installing`: the copy becomes the volume. */
   readonly phase: 'copying' | 'stopping' | 'installing'
   /** in the phase `installing`: the complete copy on the target node */
@@ -119,7 +122,7 @@ export interface VolumeRecovery {
 }
 
 export interface VolumeProblem {
-  readonly action: 'copy' | 'move' | 'rename'
+  readonly action: 'copy' | 'move' | 'rename' | 'restore'
   /** the other node of the failed action; empty if no node could be chosen */
   readonly nodeId: string
   /** The failure was on the source side, so another target node would have failed too. */

@@ -1,6 +1,7 @@
 // A restored or forced cluster continues from a state that may be older than the nodes' disks. So it cancels unfinished volume moves, job
 // runs and releases, and its tasks wait until the nodes have reported their data (volumes/history.ts).
 
+import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
@@ -8,6 +9,7 @@ import { packChanges } from '../loop/pack-changes.ts'
 import { type Change, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
 import { updated } from '../volumes/binding.ts'
+import { isRestoring, unplaced } from '../volumes/restores.ts'
 import { hasLastingSlot, trackedMounts } from '../volumes/volume-users.ts'
 
 /** @param id the id of the new history; different for each restore */
@@ -22,11 +24,17 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
     .filter((task) => hasLastingSlot(view, task) && trackedMounts(view, task).length > 0)
   const changes: readonly Change[] = [
     updateTo({ ...cluster, history: { id, nodeIds } }),
-    ...view.list('volume').flatMap((volume) => (volume.move ? [updated(volume, { move: undefined })] : [])),
+    ...view.list('volume').flatMap(withoutTransfer),
     ...schedulesAfterRestore(view),
     ...unstarted.map((task) => updateTo({ ...task, desiredState: 'shutdown' })),
   ]
   return packChanges(changes.map((change) => [change]))
+}
+
+/** A user's restore may have ended since, and must not replace the data again. One for lost data ends by itself if that data is found. */
+function withoutTransfer(volume: Volume): readonly Change[] {
+  if (isRestoring(volume) && volume.restore.isForLoss) return [updated(unplaced(volume), {})]
+  return volume.move || volume.restore ? [updated(volume, { move: undefined, restore: undefined })] : []
 }
 
 /**

@@ -89,9 +89,9 @@ function isUnallocated({ problem }: Service, { status }: Task): boolean {
   return status.state === 'new' && problem !== undefined
 }
 
-/** Whether the volume is being moved without a problem. Its task is then never late, because a move may take any time. */
-function isMoving({ move, problem }: Volume): boolean {
-  return move !== undefined && problem === undefined
+/** Whether the volume is being moved or restored without a problem. Its task is then never late, because a move may take any time. */
+function isMoving({ move, restore, problem }: Volume): boolean {
+  return Boolean(move ?? restore?.toNodeId) && problem === undefined
 }
 
 function notRestartedText(view: StoreView, task: Task): string {

@@ -16,6 +16,12 @@ import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 /** Grace period for a failed copy: it is retried soon, and its target may only be restarting. */
 const COPY_TIMEOUT_MS = 2 * 60_000
 
+const FAILURES = {
+  move: 'could not move',
+  restore: 'was not restored',
+  rename: 'has old data on another node',
+} as const
+
 export function problemsOfVolumes(view: StoreView, nowMs: number): readonly ProblemJson[] {
   return view.list('volume').flatMap((volume) => {
     const isDiverged = volume.rivals !== undefined && rivalsOf(view, volume).length > 0
@@ -26,6 +32,7 @@ export function problemsOfVolumes(view: StoreView, nowMs: number): readonly Prob
       const Cause = withoutValues(finding.Cause, {}, VIEWER)
       return [{ Key, Object: { Type: 'volume', ID: id, Name: spec.Name }, Stack, ...finding, Cause }]
     }
+    if (volume.restore) return listed(`volume/${id}`, unrestored(view, volume, nowMs))
     // Diverged volumes of the same name share one problem.
     if (isDiverged || volume.presence === 'missing')
       return listed(`volume/${isDiverged ? spec.Name : id}`, missingOrDiverged(view, volume, isDiverged, nowMs))
@@ -46,6 +53,20 @@ function missingOrDiverged(view: StoreView, volume: Volume, isDiverged: boolean,
     Advice: 'Choose the data with which its service goes on.',
     Command: command('volume', 'check'),
     Since: '',
+  }
+}
+
+function unrestored(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
+  const causes = volumeProblems(view, volume, nowMs)
+  if (causes.length === 0) return undefined
+  return {
+    Kind: 'volume',
+    Severity: 'critical',
+    Summary: `volume ${volume.spec.Name} waits for its backup`,
+    Cause: causes.join('; '),
+    Advice: 'Remove the cause; the cluster tries again by itself.',
+    Command: command('volume', 'inspect', volume.id),
+    Since: volume.restore?.requestedAt ?? '',
   }
 }
 
@@ -79,7 +100,7 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
 }
 
 /**
- * Reports a failed move, or old data left on another node. A failed move that a user requested is listed only while it is recent, because
+ * Reports a failed move or restore, or old data left on another node. What a user requested is listed only while it is recent, because
  * it is not retried and its failure stays in the volume's record.
  */
 function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
@@ -89,7 +110,7 @@ function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | unde
   return {
     Kind: 'volume',
     Severity: 'warning',
-    Summary: `${named(view, volume)} ${problem.action === 'move' ? 'could not move' : 'has old data on another node'}`,
+    Summary: `${named(view, volume)} ${FAILURES[problem.action]}`,
     Cause: problem.message,
     Advice: 'Remove the cause; its data is unharmed.',
     Command: command('volume', 'inspect', volumeReference(view, volume)),

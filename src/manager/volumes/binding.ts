@@ -20,7 +20,7 @@ import { unheardNodes } from './history.ts'
 import { volumesOfOthers } from './needed-volumes.ts'
 import { bySeniority, seniorityOfNew } from './seniority.ts'
 import { hasWriter, type SlotData, slotData } from './slot-data.ts'
-import { nodeName, recoveryText, volumeReference } from './volume-texts.ts'
+import { nodeName, recoveryText, toSecond, volumeReference } from './volume-texts.ts'
 import {
   claimOf,
   hasLastingSlot,
@@ -192,10 +192,12 @@ function stackOf({ serviceLabels }: Task): string {
  * by removing it with its volumes and deploying it again.
  */
 function mayBeNew(view: StoreView, volume: Volume): boolean {
-  const { copies, move, slots } = volume
+  const { copies, move, restore, restored, slots, usedAt } = volume
   return (
     copies.length === 0 &&
     !move &&
+    !restore &&
+    !(restored && usedAt <= restored.at) &&
     !isImported(volume) &&
     !slots.some(({ serviceId }) => view.get('service', serviceId))
   )
@@ -220,6 +222,9 @@ function startNotice(
   const here = view.volumeAt(nodeId, name)
   if (data.kind === 'own' && data.volume !== here)
     return `runs without its own data: that stays in ${volumeReference(view, data.volume)}${here?.slots.length ? `, and it writes to the volume of replica ${here.slots[0]!.slot}` : ''}`
+  const restored = here?.restored?.stamp === here?.stamp ? here?.restored : undefined
+  if (here && restored && (task.meta.createdAt <= restored.at || here.usedAt <= restored.at))
+    return `runs on a restored backup: the volume ${name} has its data of ${toSecond(restored.takenAt)}`
   if (here?.recovery && (task.meta.createdAt <= here.recovery.at || here.usedAt <= here.recovery.at))
     return recoveryText(name, here.recovery)
   const former =

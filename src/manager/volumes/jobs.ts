@@ -1,4 +1,4 @@
-// Executes the steps that send commands to nodes (copy, move, rename), and stores their results. A volume's record may change during such a
+// Executes the steps that send commands to nodes (copy, move, rename, restore), and stores their results. A volume's record may change during such a
 // job, so each result is checked against the current records before it is stored.
 
 import { LEVELS } from '../../api/feature-levels.ts'
@@ -20,6 +20,7 @@ import { historyOf } from './history.ts'
 import { rivalsOf } from './lines.ts'
 import { abandonMove, completeMove, isFromCopy, withMove } from './moves.ts'
 import { failedCopy, type VolumeJob } from './next-step.ts'
+import { runRestoreJob, storeRestoreFailure } from './restore-jobs.ts'
 import type { Surveyor } from './surveyor.ts'
 import { Transfer, type TransferOptions } from './transfer.ts'
 import { nodeName } from './volume-texts.ts'
@@ -51,6 +52,8 @@ export async function runJob(job: VolumeJob, context: JobContext): Promise<void>
       return advanceMove(job.move, transfer, generation, context)
     case 'rename':
       return rename(job, context)
+    case 'restore':
+      return runRestoreJob(job, generation, context)
   }
 }
 
@@ -170,6 +173,7 @@ async function rename({ nodeId, volume, left }: VolumeJob & { kind: 'rename' }, 
  * Stores the job's failure in the volumes' records. A failed move is abandoned, unless it recovers a volume from a copy that still exists.
  */
 export function storeFailure(job: VolumeJob, error: unknown, context: JobContext): Promise<void> {
+  if (job.kind === 'restore') return storeRestoreFailure(job, error, context)
   const { view, clock } = context
   const reason = errorMessage(error)
   const nowMs = clock.wallMs()

@@ -49,7 +49,7 @@ export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, con
   const origin = {
     kind: 'volume',
     predecessorId: task.id,
-    detail: `the volume ${spec.Name} ${move ? 'moves' : 'is on another node'}`,
+    detail: `the volume ${spec.Name} ${move?.cause === 'restore' ? 'is restored' : move ? 'moves' : 'is on another node'}`,
   } as const
   const successor = plan.create({
     slot: task.slot,

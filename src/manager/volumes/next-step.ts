@@ -20,6 +20,9 @@ import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
 import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
 import { movingGroup, suitsAll } from './moving-group.ts'
 import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
+import type { RestoreJob } from './restore-jobs.ts'
+import { jobUsing, tasksToStop } from './restore-step.ts'
+import { isRestoring, type Restoring } from './restores.ts'
 import {
   moveObstacle,
   nodeObstacle,
@@ -52,20 +55,24 @@ export type VolumeJob = { readonly nodeId: string } & (
   /** Does the work of the move's current phase: copies the data, or turns the copy into the volume. */
   | { readonly kind: 'move'; readonly move: VolumeMove }
   | { readonly kind: 'rename'; readonly volume: Volume; readonly left: LeftVolume }
+  | RestoreJob
 )
 
 const REST: VolumeStep = { kind: 'rest' }
 const RETRY_MS = 30_000
 const OVERRUN_RETRY_MS = { first: 600_000, max: 6 * 3_600_000 }
+const RESTORE_RETRY_MS = { first: 5_000, max: 1_800_000 }
 const MAX_REFUSALS = 3
 
 export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
   const [{ move, nodeId }] = group
+  if (move?.cause === 'restore') return whileSwitching(view, group.filter(isRestoring), move, context)
   if (move) return whileMoving(view, group, move, context)
   const tidied = group.flatMap((volume) => withoutRemovedNodes(view, volume, context))
   if (tidied.length > 0) return write(tidied)
   for (const volume of group) {
-    const settled = lineStep(view, volume, context)
+    // A user's restore replaces the volume's data, whatever else has become of it.
+    const settled = volume.restore && !volume.restore.isForLoss ? [] : lineStep(view, volume, context)
     if (settled.length > 0) return write(settled)
     const misplaced = misplacedTask(view, volume)
     if (misplaced) return write(replaceTask(view, [volume], misplaced, context))
@@ -73,6 +80,7 @@ export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: Kee
   const node = view.get('node', nodeId)
   const renaming = renameLeft(view, group, context.nowMs)
   if (renaming.kind !== 'rest') return renaming
+  if (group.some(isRestoring)) return whileDownloading(view, group.filter(isRestoring), context.nowMs) ?? renaming
   const isDrained =
     node?.spec.Availability === 'drain' && (usersOf(view, group[0]).length > 0 || hasReaders(view, group[0]))
   const decide = isDown(node) ? whileLost : isDrained ? whileDrained : whileAtHome
@@ -116,6 +124,40 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
     if (tasks.length > 0 && !(isFromCopy(move) && isSilent(view, nodeId))) return REST
   }
   return { kind: 'move', nodeId: move.toNodeId, move }
+}
+
+/** Until a restore has ended, its group is not copied or moved, and no copy takes over. restore-step.ts decides when its tasks stop. */
+function whileDownloading(view: StoreView, volumes: readonly Restoring[], nowMs: number): VolumeStep | undefined {
+  const [next] = volumes
+    .filter(({ restore }) => !restore.reached && !isDown(view.get('node', restore.toNodeId)))
+    .sort((a, b) => restoreRetryAtMs(a, nowMs) - restoreRetryAtMs(b, nowMs))
+  if (!next) return undefined
+  const untilMs = restoreRetryAtMs(next, nowMs)
+  if (untilMs > nowMs) return { kind: 'rest', untilMs }
+  return { kind: 'restore', step: 'download', nodeId: next.restore.toNodeId, volumes: [next] }
+}
+
+function whileSwitching(
+  view: StoreView,
+  [first, ...rest]: readonly Restoring[],
+  { toNodeId: nodeId, phase }: VolumeMove,
+  context: ReconcileContext,
+): VolumeStep {
+  if (!first || isDown(view.get('node', nodeId))) return REST
+  const volumes = [first, ...rest] as const
+  if (volumes.some((volume) => jobUsing(view, volume))) return REST
+  const tasks = volumes.flatMap((volume) => tasksToStop(view, volume))
+  const live = tasks.find((task) => isLive(task) && view.get('service', task.serviceId))
+  if (live) return write(replaceTask(view, volumes, live, context))
+  if (tasks.some((task) => !isSilent(view, task.nodeId))) return REST
+  if (phase === 'stopping')
+    return first.restore.reached === 'stopped' ? REST : { kind: 'restore', step: 'check', nodeId, volumes }
+  const untilMs = retryAtMs(first, 'restore', RESTORE_RETRY_MS.first, context.nowMs)
+  return untilMs > context.nowMs ? { kind: 'rest', untilMs } : { kind: 'restore', step: 'install', nodeId, volumes }
+}
+
+function restoreRetryAtMs(volume: Restoring, nowMs: number): number {
+  return retryAtMs(volume, 'restore', backoffMs(RESTORE_RETRY_MS, (volume.restore.failures ?? 1) - 1), nowMs)
 }
 
 /** Why the move must be abandoned; empty if it continues. */
@@ -262,7 +304,8 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
     // A missing volume with a claim keeps its record while a node has not reported since a restore, because that node may have a copy.
     (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
     (volume.spec.Name.startsWith('/') && volume.slots.length === 0 && !volume.leftBy?.length)
-  const isClaimed = usersOf(view, volume).length > 0 || isImported(volume) || awaitsService(view, volume)
+  const isClaimed =
+    usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
   if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)
     return [removed(volume), ...uncovered(view, volume, random)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length

@@ -8,6 +8,8 @@ import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { divergenceText } from './choice-texts.ts'
 import { rivalsOf } from './lines.ts'
+import { restoreText } from './restore-step.ts'
+import { isRestoring } from './restores.ts'
 import { ago, nodeName, recoveryText, toSecond, withoutNodeText } from './volume-texts.ts'
 import { groupOf, isLost, settingsOf, wholeCopies } from './volume-users.ts'
 import { remediesFor } from './wait-texts.ts'
@@ -18,6 +20,13 @@ const REPLACED =
 export function volumeProblems(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
   const { presence, awaits, problem } = volume
   if (rivalsOf(view, volume).length > 0) return [divergenceText(view, volume)]
+  if (isRestoring(volume)) {
+    const isWaiting = volume.restore.toNodeId === '' && isLost(view, volume)
+    return [
+      ...(problem?.action === 'restore' ? [problem.message] : []),
+      ...(isWaiting ? [`it cannot be restored: ${restoreText(view, volume)}`] : []),
+    ]
+  }
   if (presence === 'missing') {
     const cause =
       awaits === 'copies'
@@ -46,7 +55,12 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
   const facts = [
     `the volume ${spec.Name} is on node ${nodeName(view, nodeId)}`,
     ...copies.map((copy) => `node ${nodeName(view, copy.nodeId)} has a copy of ${ago(copy.takenAt, nowMs)}`),
-    ...(move ? [`it moves to node ${nodeName(view, move.toNodeId)} (${move.cause}, ${move.phase})`] : []),
+    ...(isRestoring(volume)
+      ? [`it is being restored from the backup of ${toSecond(volume.restore.takenAt)}: ${restoreText(view, volume)}`]
+      : []),
+    ...(move && !volume.restore
+      ? [`it moves to node ${nodeName(view, move.toNodeId)} (${move.cause}, ${move.phase})`]
+      : []),
   ]
   return [
     ...[...volumeProblems(view, volume, nowMs), ...labelWarnings('volume', spec.Labels)].map(

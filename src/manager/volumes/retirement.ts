@@ -11,6 +11,8 @@ import { isUnheard, nodesInDoubt } from './history.ts'
 import { rivalsOf } from './lines.ts'
 import { hasReaders } from './misplaced-tasks.ts'
 import { isFromCopy } from './moves.ts'
+import { restoreText } from './restore-step.ts'
+import { isRestoring } from './restores.ts'
 import { sourceObstacle, targetsOf } from './targets.ts'
 import { nodeName, nodeReference, toSecond, volumeReference } from './volume-texts.ts'
 import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
@@ -35,7 +37,7 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
   if (!node) return []
   const concerns = (volume: Volume): boolean =>
     [volume, ...volume.copies, ...volume.leftBehind].some((place) => place.nodeId === nodeId) ||
-    volume.move?.toNodeId === nodeId
+    (volume.move ?? volume.restore)?.toNodeId === nodeId
   const seen = new Set<Volume>()
   const holds: HoldJson[] = []
   for (const volume of view.list('volume').filter(concerns)) {
@@ -43,9 +45,10 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
     const group = groupOf(view, volume)
     for (const member of group) seen.add(member)
     const finding =
-      volume.nodeId === nodeId
+      asRestorer(view, group, node) ??
+      (volume.nodeId === nodeId
         ? asHolder(view, group, node, nowMs)
-        : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node))
+        : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node)))
     if (finding) holds.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
   }
   return holds.length > 0 ? holds : asUnheard(view, node)
@@ -63,6 +66,14 @@ function asUnheard(view: StoreView, node: Node): readonly HoldJson[] {
   const Advice = [`Start node ${nodeName(view, node.id)}, or let it rejoin`]
   const Loss = 'the node may have the newest data'
   return [{ ID: volume.id, Subject: subjectOf([volume]), Passes: node.status.state === 'ready', State, Loss, Advice }]
+}
+
+function asRestorer(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
+  const volume = group.filter(isRestoring).find(({ restore }) => restore.toNodeId === node.id)
+  if (!volume) return undefined
+  const Advice = [`Wait for the restore, or end it with \`swarmctl backup restore --stop ${volume.spec.Name}\``]
+  const Loss = volume.nodeId === node.id ? lossOf(view, group, node.id) : 'the restore begins again on another node'
+  return { Passes: false, State: `it is being restored: ${restoreText(view, volume)}`, Loss, Advice }
 }
 
 function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {

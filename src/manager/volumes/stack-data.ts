@@ -15,6 +15,8 @@ export function removalObstacle(view: StoreView, stack: string, nodeId: string, 
   const user = outsideUser(view, stack, nodeId, name)
   if (user)
     return `it has data of the service ${user}, which is not of this stack: keep it while that service needs it; ${force} deletes it`
+  if (view.volumeAt(nodeId, name)?.restore)
+    return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${name}\``
   const moving = view.volumesNamed(name).find((one) => one.move && [one.nodeId, one.move.toNodeId].includes(nodeId))
   if (moving)
     return `it is being moved: wait, or end that with \`swarmctl volume move --stop ${volumeReference(view, moving)}\``

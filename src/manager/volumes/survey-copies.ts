@@ -144,11 +144,10 @@ function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volum
 
 /** Whether the copy may stand in for the volume. A copy from a different line may do so only if the volume's record already lists it. */
 function isUsable(volume: Volume, nodeId: string, copy: FoundCopy): boolean {
+  // Only its generation tells that the copy of an older swarmd has the data that a restore has replaced.
+  if (!copy.lineage) return copy.generation > (volume.restored?.generation ?? -1)
   return (
-    !copy.lineage ||
-    volume.stamp === '' ||
-    copy.lineage.line === lineageOf(volume)?.line ||
-    listing(volume, nodeId, copy) !== undefined
+    volume.stamp === '' || copy.lineage.line === lineageOf(volume)?.line || listing(volume, nodeId, copy) !== undefined
   )
 }
 

@@ -231,12 +231,12 @@ function repaired(
       return updated(volume, { presence: 'missing', ...NOT_REPLACED, ...elsewhere(volume) })
     const isReplaced = found?.isEmpty === false || undefined
     const replacement = isReplaced && found?.lineage
-    if (!isExpected && (copies.length > 0 || move !== undefined || isUsed))
+    if (!isExpected && (copies.length > 0 || move !== undefined || volume.restore || isUsed))
       return presence === 'missing' && volume.isReplaced === isReplaced && isSameState(replacement, volume.replacement)
         ? undefined
         : updated(volume, { presence: 'missing', isReplaced, replacement })
     if (!found || (isEmptyLeftover(found) && !isExpected && volume.slots.length === 0))
-      return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 ? undefined : removed(volume)
+      return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 || volume.restore ? undefined : removed(volume)
   }
   const isResized =
     found.sizeBytes >= 0 && Math.abs(found.sizeBytes - volume.sizeBytes) > SIZE_TOLERANCE * volume.sizeBytes

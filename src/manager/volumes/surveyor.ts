@@ -7,6 +7,7 @@ import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
+import { downloadId, isDownloadId } from '../../api/volumes/restore.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -80,7 +81,8 @@ export class Surveyor {
     if (node.description.VolumeProblem === undefined) return this.#heard(nodeId).then(() => undefined)
     const [index, dropped] = [view.index, this.#drops.ended]
     const command = { kind: 'list', maxSizeAgeMs, history: historyOf(view) } as const
-    const inventory = parseInventory(await commands.call(nodeId, command, signal))
+    const listed = parseInventory(await commands.call(nodeId, command, signal))
+    const inventory = { ...listed, copies: listed.copies.filter(({ id }) => !isDownloadId(id)) }
     const asked = { index, isDropping: this.#drops.begun > dropped }
     const { changes, isOutdated, strays } = surveyNode(view, nodeId, inventory, asked, {
       nowMs: clock.wallMs(),
@@ -92,6 +94,9 @@ export class Surveyor {
     if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#again(nodeId)
     else await this.#heard(nodeId)
     for (const stray of strays) await this.dropping(() => this.#keep(nodeId, stray, signal))
+    for (const { id } of listed.copies)
+      if (isDownloadId(id) && !needsDownload(view, nodeId, id))
+        await commands.call(nodeId, { kind: 'drop', id }, signal)
     return inventory
   }
 
@@ -165,6 +170,16 @@ export class Surveyor {
   }
 }
 
+/** A restore without a node may still choose this one, as after its reboot. */
+function needsDownload(view: StoreView, nodeId: string, id: string): boolean {
+  return view
+    .list('volume')
+    .some(
+      ({ id: volumeId, restore }) =>
+        restore && [nodeId, ''].includes(restore.toNodeId) && downloadId(volumeId, restore) === id,
+    )
+}
+
 function nameIn(view: StoreView, change: Change): string | undefined {
   const volume = 'object' in change ? change.object : 'id' in change ? view.get('volume', change.id) : undefined
   return volume?.kind === 'volume' ? volume.spec.Name : undefined
@@ -186,6 +201,13 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
       .tasksOfService(next.id)
       .flatMap((task) => (task.nodeId && !hasEnded(task) && dataMounts(task).length > 0 ? [task.nodeId] : []))
   }
+  // When a restore has ended, its download is deleted, and the copies of the replaced data are set aside.
+  if (
+    old?.kind === 'volume' &&
+    old.restore &&
+    (next?.kind !== 'volume' || next.restore?.toNodeId !== old.restore.toNodeId)
+  )
+    return [old.nodeId, old.restore.toNodeId, ...old.copies.map(({ nodeId }) => nodeId)].filter(Boolean)
   // Survey the nodes with copies again, because those copies may now belong to another record.
   if (old?.kind === 'volume' && !old.move && (next?.kind !== 'volume' || isReplaced(old, next)))
     return [old.nodeId, ...old.copies.map(({ nodeId }) => nodeId)]

@@ -54,7 +54,8 @@ export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
   if (obstacle) return `node ${nodeName(view, nodeId)} cannot send it: ${obstacle}`
   if (group.length > MAX_GROUP_SIZE)
     return `its tasks use ${group.length} volumes together, and the limit is ${MAX_GROUP_SIZE}`
-  for (const { spec, storage, presence } of group) {
+  for (const { spec, storage, presence, restore } of group) {
+    if (restore) return `${spec.Name} is being restored`
     if (storage !== 'plain') return `${spec.Name} is not a volume of the driver local without options`
     if (presence === 'missing') return `${spec.Name} is missing on its node`
   }
@@ -90,8 +91,14 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
     if (isTaken(view, volume, nodeId) || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
       return `other tasks have their own volume ${spec.Name} there`
   }
+  return tasksObstacle(view, group, node, hasData)
+}
+
+/** Why the tasks that use the volumes cannot all run on the node; empty if they can. */
+export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node: Node, hasData: boolean): string {
+  const nodeId = node.id
   const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
-  for (const task of futureTasks(view, group)) {
+  for (const task of futureTasks(view, volumes)) {
     const filters = filtersFor(task, (id) => isEncrypted(view.get('network', id)))
     const refusal = refusalOf(
       withHome(filters, () => hasData),
@@ -124,8 +131,8 @@ function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
  * The tasks that the target node would have to run: one for each live slot that uses the volumes. A service without a live slot gets a
  * made-up task, so that its constraints are checked too.
  */
-function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
-  const users = group.flatMap((volume) => usersOf(view, volume))
+function futureTasks(view: StoreView, volumes: readonly Volume[]): readonly Task[] {
+  const users = volumes.flatMap((volume) => usersOf(view, volume))
   return [...new Set(users.map(({ service }) => service))].flatMap((service) => {
     const slots = new Set(users.filter((user) => user.service === service).map(({ slot }) => slot))
     const live = [...slots].flatMap((slot) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)) ?? [])

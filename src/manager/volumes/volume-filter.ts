@@ -15,10 +15,11 @@ import { isLive, mayRun } from '../tasks/slots.ts'
 import { nodesInDoubt, unheardNodes } from './history.ts'
 import { contestedVolumes, isContested } from './lines.ts'
 import { neededData } from './needed-volumes.ts'
+import { isRestoring, type Restoring } from './restores.ts'
 import { lendersTo, type SlotData } from './slot-data.ts'
 import { nodeName } from './volume-texts.ts'
 import { closedNodes, hasLastingSlot, isInTransit, isLost, stays, trackedMounts, volumeOfSlot } from './volume-users.ts'
-import { ambiguityText, unheardText } from './wait-texts.ts'
+import { ambiguityText, restoreWaitText, unheardText } from './wait-texts.ts'
 
 interface Tie {
   readonly volume: Volume
@@ -50,6 +51,8 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     else if (releaseSteps(task.serviceLabels).length > 0)
       preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
   }
+  const awaited = ties.length === 0 ? awaitedRestore(view, task, mounts) : undefined
+  if (awaited) waitText ??= restoreWaitText(view, awaited)
   ties.sort(
     (a, b) => a.nodeIds.length - b.nodeIds.length || Number(isLost(view, b.volume)) - Number(isLost(view, a.volume)),
   )
@@ -82,6 +85,20 @@ export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter
   const others = [...filtersOfSlot(view, task), ...joinersFilter(view, task, { volumeFilter })]
   const own = volumeFilter(view, task, others)
   return own ? [...others, own] : others
+}
+
+/**
+ * A lost volume that is being restored, and that no slot claims, such as that of a global service. A task that has no data of its own must
+ * not start on an empty volume of that name meanwhile.
+ */
+function awaitedRestore(view: StoreView, task: Task, mounts: readonly DataMount[]): Restoring | undefined {
+  const isAwaited = (volume: Restoring): boolean => {
+    const { toNodeId } = volume.restore
+    if (volume.slots.length > 0 || !isLost(view, volume)) return false
+    if (!task.nodeId) return true
+    return toNodeId === task.nodeId || (toNodeId === '' && !view.volumeAt(task.nodeId, volume.spec.Name))
+  }
+  return mounts.flatMap(({ name }) => view.volumesNamed(name).filter(isRestoring)).find(isAwaited)
 }
 
 function closedFor(view: StoreView, name: string): readonly string[] {

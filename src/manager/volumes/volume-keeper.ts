@@ -1,5 +1,6 @@
-// Copies and moves volumes. As a controller, it asks next-step.ts about each changed volume, and the loop proposes the writes. Steps that
-// send commands to nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes.
+// Copies, moves and restores volumes. As a controller, it asks next-step.ts about each changed volume, and the loop proposes the writes.
+// Steps that send commands to nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes,
+// and RESTORES.
 
 import { setMaxListeners } from 'node:events'
 import { dataMounts } from '../../api/data-mounts.ts'
@@ -15,6 +16,8 @@ import { waitsForVolume } from './gathering.ts'
 import { type JobContext, runJob, storeFailure } from './jobs.ts'
 import { relativesOf } from './lines.ts'
 import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
+import { isCurrent } from './restore-jobs.ts'
+import { advanceRestores } from './restore-step.ts'
 import type { VolumeLoopOptions } from './surveyor.ts'
 import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
 
@@ -24,6 +27,10 @@ import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume
  */
 const TRANSFERS_AT_ONCE = 4
 const RETRY_MS = 1_000
+/** The key for the decisions that concern several groups (restore-step.ts). */
+const RESTORES = '/restores'
+/** How often a waiting restore looks again, because no event says that a node has room or that a job has ended. */
+const RESTORES_EVERY_MS = 1_000
 const MAX_INTERRUPTIONS = 5
 /**
  * Temporary errors, after which a job is retried without recording a failure. A node without a session will soon reconnect or be marked
@@ -97,12 +104,14 @@ export class VolumeKeeper implements Controller {
 
   *start(view: StoreView): Iterable<string> {
     for (const { id } of view.list('volume')) yield id
+    yield RESTORES
   }
 
   *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
     const object = next ?? old
     if (object?.kind === 'volume') {
       yield object.id
+      if (object.restore) yield RESTORES
       yield* idsOf(relativesOf(view, object).map(({ other }) => other))
       const namesakes = view.volumesNamed(object.spec.Labels[KEPT_LABEL] ?? object.spec.Name)
       yield* idsOf(isKept(object) ? namesakes : namesakes.filter(({ id }) => this.#related.has(id)))
@@ -127,6 +136,12 @@ export class VolumeKeeper implements Controller {
   }
 
   reconcile(view: StoreView, id: string, context: ReconcileContext): Decision {
+    if (id === RESTORES) {
+      const isOpen = view.list('volume').some(({ restore }) => restore)
+      return isOpen
+        ? { transactions: advanceRestores(view, context), requeueAtMs: context.nowMs + RESTORES_EVERY_MS }
+        : NOTHING
+    }
     const volume = view.get('volume', id)
     const group = volume && groupOf(view, volume)
     this.#watched.delete(id)
@@ -218,12 +233,14 @@ function idsOf(volumes: readonly { readonly id: string }[]): readonly string[] {
 }
 
 function queueOf(step: VolumeStep): 'copy' | 'move' | undefined {
+  if (step.kind === 'restore') return step.step === 'download' ? 'move' : undefined
   return step.kind === 'copy' || (step.kind === 'move' && step.move.phase === 'copying') ? step.kind : undefined
 }
 
 function involvesOtherNodes(view: StoreView, group: VolumeGroup): boolean {
   const hasRelations = group.some(
-    (one) => one.move || one.problem || one.copies.length + one.copyRequests.length + one.leftBehind.length > 0,
+    (one) =>
+      one.move || one.restore || one.problem || one.copies.length + one.copyRequests.length + one.leftBehind.length > 0,
   )
   return hasRelations || settingsOf(view, group).copies > 0
 }
@@ -236,6 +253,7 @@ function isOvertaken(
   step: VolumeStep,
 ): boolean {
   if (isDown(view.get('node', job.nodeId))) return true
+  if (job.kind === 'restore') return !isCurrent({ view }, job) && stamp !== job.volumes[0].move?.id
   if (job.kind === 'move') return move?.id !== job.move.id && stamp !== job.move.id
-  return job.kind === 'copy' && (step.kind === 'move' || isDown(view.get('node', nodeId)))
+  return job.kind === 'copy' && (step.kind === 'move' || step.kind === 'restore' || isDown(view.get('node', nodeId)))
 }

@@ -45,6 +45,8 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
   const service = view.get('service', serviceId)
   // A `pre_start` step or a one-off command is always tied to its data: on an empty volume, it would succeed without doing its work.
   if (standInOf(service) && !mount.isBind) return true
+  // Whatever its labels say, a service starts on the data that was restored for it.
+  if (volume?.restore || (volume?.restored && volume.usedAt <= volume.restored.at)) return true
   return (
     labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ??
     (!mount.isBind && cluster?.volumesStay === true)
@@ -210,6 +212,7 @@ export function closedNodes(volume: Volume): readonly string[] {
   return [
     ...volume.leftBehind.map(({ nodeId }) => nodeId),
     ...(volume.move ? [volume.move.toNodeId] : []),
+    ...(volume.restore?.toNodeId && volume.restore.toNodeId !== volume.nodeId ? [volume.restore.toNodeId] : []),
     ...(isInTransit(volume) || volume.presence === 'missing' ? [volume.nodeId] : []),
   ]
 }

@@ -9,6 +9,8 @@ import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
+import { restoreText } from './restore-step.ts'
+import { isRestoring, type Restoring } from './restores.ts'
 import { moveObstacle, targetObstacle } from './targets.ts'
 import {
   ago,
@@ -37,6 +39,7 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
   const { nodeId, spec, move, presence, awaits, isReplaced } = volume
   const node = nodeName(view, nodeId)
   const what = `the ${spec.Name.startsWith('/') ? 'directory' : 'volume'} ${spec.Name}`
+  if (isRestoring(volume) && (move || isLost(view, volume))) return restoreWaitText(view, volume)
   if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
   if (rivalsOf(view, volume).length > 0) return `waiting for a choice: ${divergenceText(view, volume)}`
   const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
@@ -53,6 +56,12 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
         ? `waiting for ${what}, which ${isReplaced ? `has a damaged file swarmd-lineage on node ${node}, or was replaced by other or older data` : `was removed from node ${node}`}`
         : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
   return [cause, ...remediesFor(view, volume, nowMs)].join('; ')
+}
+
+export function restoreWaitText(view: StoreView, volume: Restoring): string {
+  const { spec, restore, problem } = volume
+  const failure = problem?.action === 'restore' ? `; the last attempt has failed: ${problem.message}` : ''
+  return `waiting for the volume ${spec.Name} to be restored from the backup of ${toSecond(restore.takenAt)}: ${restoreText(view, volume)}${failure}`
 }
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {
@@ -96,6 +105,9 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
   )
   const group = recoveryGroup(view, volume)
   const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
+  const stored = volume.backup?.stored
+  if (stored)
+    others.push(`\`swarmctl backup restore ${reference}\` starts from the backup of ${ago(stored.takenAt, nowMs)}`)
   const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without ${volume.isReplaced ? 'the missing' : 'the'} data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
   const keep =
     volume.presence === 'missing' && node

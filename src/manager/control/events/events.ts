@@ -19,6 +19,7 @@ export interface ClusterEvent {
     | 'remove'
     | 'move'
     | 'recover'
+    | 'restore'
     | 'diverge'
     | 'problem'
     | 'start'
@@ -78,8 +79,14 @@ function releaseEvent(old: Release | undefined, next: Release): ClusterEvent | u
   }
 }
 
-/** Engines report the creation and removal of volumes, so the cluster only reports a change of node and new problems. */
+/** Engines report the creation and removal of volumes, so the cluster only reports a change of node, a restore and new problems. */
 function volumeEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
+  const { restored, spec, nodeId, meta } = next
+  if (restored && restored.stamp !== old.restored?.stamp) {
+    const snapshot = { snapshot: restored.snapshotId, 'snapshot.time': restored.takenAt }
+    const attributes = { name: spec.Name, node: nodeId, ...snapshot }
+    return { type: 'volume', action: 'restore', id: spec.Name, attributes, wallMs: parseTime(meta.updatedAt) }
+  }
   if (old.nodeId === next.nodeId) return volumeProblemEvent(view, old, next)
   const recovery = next.recovery?.at === old.recovery?.at ? undefined : next.recovery
   const copy = recovery && { 'copy.age': `${lostSeconds(recovery)}s`, 'copy.time': recovery.takenAt }

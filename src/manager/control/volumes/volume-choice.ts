@@ -15,7 +15,7 @@ import { relativesOf } from '../../volumes/lines.ts'
 import { nodeName, volumeReference, withoutNodeText } from '../../volumes/volume-texts.ts'
 import { groupOf, isKept, lineageOf, tasksMounting } from '../../volumes/volume-users.ts'
 import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
-import { findVolume, matchingVolumes } from './volumes.ts'
+import { beingRestored, findVolume, matchingVolumes } from './volumes.ts'
 
 interface Choice {
   readonly volume: Volume
@@ -136,6 +136,8 @@ function obstacleTo(view: StoreView, volume: Volume, name: string, losers: reado
   if (presence === 'expected' || (presence === 'missing' && !isReplaced)) return `node ${node} does not have it`
   if (!volume.lineage && !isReplaced) return `the swarmd of node ${node} is too old for this`
   const all = [volume, ...losers]
+  const restoring = all.find(({ restore }) => restore)
+  if (restoring) return beingRestored(restoring)
   if (all.some(({ move }) => move) || view.volumesNamed(name).some(({ move }) => move?.toNodeId === nodeId))
     return `${name} is being moved: \`swarmctl volume move --stop\` ends that`
   if (all.some(({ leftBehind }) => leftBehind.some((left) => left.nodeId === nodeId)))

@@ -38,7 +38,7 @@ import {
   wholeCopies,
 } from '../../volumes/volume-users.ts'
 import type { ControlContext } from '../context.ts'
-import { findVolume, stateOf } from './volumes.ts'
+import { beingRestored, findVolume, stateOf } from './volumes.ts'
 
 /** The components for volumes that run on the leader. */
 export interface VolumeLoops {
@@ -125,6 +125,7 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
   const refusals: Partial<Record<typeof state, string>> = {
     'in use': 'volume is in use',
+    restoring: beingRestored(volume),
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
       diverged:
@@ -203,7 +204,7 @@ export function forgetVolume(context: MaintenanceContext, volume: Volume): Promi
   return surveyor.dropping(async () => {
     await proposeCurrent(context, (view) => {
       const current = view.get('volume', volume.id)
-      if (current && (current.move || current.nodeId !== volume.nodeId))
+      if (current && (current.move || current.restore || current.nodeId !== volume.nodeId))
         throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
       return current && [removed(current)]
     })
@@ -306,6 +307,7 @@ function dropCopies(
 function needsCopy(view: StoreView, volume: Volume, nodeId: string): boolean {
   if (
     volume.move ||
+    volume.restore ||
     volume.presence !== 'present' ||
     isDown(view.get('node', volume.nodeId)) ||
     isContested(view, volume)

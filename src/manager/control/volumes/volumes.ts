@@ -4,9 +4,10 @@ import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
+import type { VolumeRestored } from '../../../api/volumes/restore.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
-import { wholeView } from '../../rbac/scoped-view.ts'
+import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -14,6 +15,8 @@ import { isDown, isStarting, mayRun } from '../../tasks/slots.ts'
 import { updated } from '../../volumes/binding.ts'
 import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves.ts'
 import { movingGroup } from '../../volumes/moving-group.ts'
+import { restoreText } from '../../volumes/restore-step.ts'
+import { isRestoring, type Restoring } from '../../volumes/restores.ts'
 import {
   cutPeers,
   moveObstacle,
@@ -74,9 +77,14 @@ function refused(action: string, [{ spec }]: VolumeGroup, reason: string): Coded
   return new CodedError('CONFLICT', `cannot ${action} the volume ${spec.Name}: ${reason}`)
 }
 
+export function beingRestored({ spec }: Volume): string {
+  return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${spec.Name}\``
+}
+
 function idleGroup(view: StoreView, id: string, action: string): VolumeGroup {
   const group = groupOf(view, findVolume(view, id))
   const [{ move }] = group
+  if (group.some(isRestoring)) throw refused(action, group, beingRestored(group[0]))
   if (move) throw refused(action, group, `it is moving to node ${nodeName(view, move.toNodeId)}`)
   return group
 }
@@ -114,6 +122,7 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
     const group = groupOf(view, findVolume(view, id))
     const [{ move }] = group
     if (!move) return undefined
+    if (move.cause === 'restore') throw refused('stop the move of', group, beingRestored(group[0]))
     // Stopping a recovery discards the copy that it restores from, because the target node may already have made a volume of it.
     const hasOtherCopy = wholeCopies(group).some(({ generation }) => generation !== move.copy?.generation)
     if (isFromCopy(move) && !hasOtherCopy && group.some((volume) => isLost(view, volume)))
@@ -167,7 +176,7 @@ export function volumeRenderer(
   const mounted = new Map<string, ReadonlySet<string>>()
   const on = (nodeId: string): { NodeID: string; Node: string } => ({ NodeID: nodeId, Node: nodeName(view, nodeId) })
   return (volume) => {
-    const { id, spec, nodeId, move, recovery, problem, rivals } = volume
+    const { id, spec, nodeId, move, recovery, restored, problem, rivals } = volume
     const WrittenAt = lineageOf(volume)?.writtenAt
     const names =
       mounted.get(nodeId) ??
@@ -192,9 +201,12 @@ export function volumeRenderer(
       CopiesWanted: settingsOf(view, groupOf(view, volume)).copies,
       Copies: volume.copies.map((copy) => ({ ...on(copy.nodeId), TakenAt: copy.takenAt, PauseMs: copy.pauseMs })),
       CopyRequests: volume.copyRequests.map((requested) => nodeName(view, requested)),
-      ...(move && {
-        Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause, ...moveWarning(view, move.toNodeId) },
-      }),
+      ...(isRestoring(volume) && { Restore: restoreJson(view, volume) }),
+      ...(restored && { Restored: restoredJson(view, volume, restored) }),
+      ...(move &&
+        move.cause !== 'restore' && {
+          Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause, ...moveWarning(view, move.toNodeId) },
+        }),
       ...(Transfer && { Transfer }),
       ...(usersOf(view, volume).some(({ service, slot }) => view.tasksOfSlot(service.id, slot).some(isStarting)) && {
         Starting: true,
@@ -218,6 +230,26 @@ export function volumeRenderer(
   }
 }
 
+function restoreJson(view: StoreView, volume: Restoring): NonNullable<VolumeJson['Restore']> {
+  const { id, snapshotId, takenAt, toNodeId, reached } = volume.restore
+  const { phase } = volume.move ?? {}
+  return {
+    ID: id,
+    Snapshot: snapshotId,
+    TakenAt: takenAt,
+    Node: toNodeId && nodeName(view, toNodeId),
+    Phase: phase === 'stopping' || phase === 'installing' ? phase : toNodeId && !reached ? 'downloading' : 'waiting',
+    Status: redactedText(view, restoreText(wholeView(view), storedObject(view, volume))),
+  }
+}
+
+function restoredJson(view: StoreView, volume: Volume, restored: VolumeRestored): NonNullable<VolumeJson['Restored']> {
+  const { id, snapshotId, takenAt, at, keptAs } = restored
+  const kept = view.volumesKeptFrom(volume.spec.Name).filter((one) => one.spec.Name === keptAs)
+  const own = kept.find((one) => lineageOf(one)?.line === lineageOf(volume)?.line)
+  return { ID: id, Snapshot: snapshotId, TakenAt: takenAt, At: at, ...(own && { KeptAs: volumeReference(view, own) }) }
+}
+
 function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: string } {
   const peers = cutPeers(view, toNodeId)
   if (peers.length === 0) return {}
@@ -235,6 +267,7 @@ function shownSlots(view: StoreView, { slots }: Volume): Volume['slots'] {
 }
 
 export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): VolumeJson['State'] {
+  if (volume.restore) return 'restoring'
   if (volume.move) return 'moving'
   if (volume.presence === 'missing') return 'missing'
   if (isDown(view.get('node', volume.nodeId))) return 'unreachable'

@@ -1,0 +1,49 @@
+// What a volume's record says about its restore from a snapshot. The service runs on while a node downloads the snapshot as a copy. A move
+// with the cause `restore` then stops the tasks and makes that copy the volume.
+
+import { createHash } from 'node:crypto'
+
+export interface VolumeRestore {
+  /** Volumes with the same id switch to their snapshots together, or not at all. */
+  readonly id: string
+  readonly snapshotId: string
+  /** when the snapshot was taken, and when the restore was requested (RFC 3339) */
+  readonly takenAt: string
+  readonly requestedAt: string
+  /** the snapshot's size, for the progress; undefined if unknown */
+  readonly sizeBytes?: number | undefined
+  /** the node that gets the data; empty until one is chosen */
+  readonly toNodeId: string
+  /** the node to choose if it is suitable */
+  readonly preferredNodeId?: string | undefined
+  /** `downloaded`: the target has the snapshot. `stopped`: in addition, nothing uses the volume any more. */
+  readonly reached?: 'downloaded' | 'stopped' | undefined
+  /** how often the download has failed; it is repeated only if the volume has no data to run on */
+  readonly failures?: number | undefined
+  /** Set if the snapshot only stands in for lost data. The restore is cancelled if that data, which is newer, is found on a node. */
+  readonly isForLoss?: boolean | undefined
+}
+
+/** The volume's last completed restore. */
+export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt'> {
+  readonly at: string
+  /** the stamp of the restored data; the record has another one once that data was moved or replaced */
+  readonly stamp: string
+  /** the name of the kept volume with the replaced data, if there was any */
+  readonly keptAs: string
+  /** Copies up to this generation have the replaced data. */
+  readonly generation: number
+}
+
+const DOWNLOAD_PREFIX = 'restore'
+const DOWNLOAD_ID = new RegExp(`^${DOWNLOAD_PREFIX}[0-9a-f]{32}$`)
+export const DOWNLOAD_GENERATION = 1
+
+/** The id under which a node stores the download. It differs from the volume's id, so that a download never takes over as a copy. */
+export function downloadId(volumeId: string, { id }: Pick<VolumeRestore, 'id'>): string {
+  return DOWNLOAD_PREFIX + createHash('sha256').update(`${volumeId}/${id}`).digest('hex').slice(0, 32)
+}
+
+export function isDownloadId(id: string): boolean {
+  return DOWNLOAD_ID.test(id)
+}

@@ -1,0 +1,125 @@
+// Chooses the node that gets a restored volume. A volume that has its data stays where it is. A lost one goes to a node on which its tasks
+// can run, together with the other volumes that they need. Pure.
+
+import { dataMounts } from '../../api/data-mounts.ts'
+import type { Node, Task, Volume } from '../../api/objects.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
+import { movingGroup, suitsAll } from './moving-group.ts'
+import { neededVolumes } from './needed-volumes.ts'
+import { isRestoring, type Restoring } from './restores.ts'
+import { cutPeers, receiverObstacle, tasksObstacle } from './targets.ts'
+import { nodeName } from './volume-texts.ts'
+import { closedNodes, groupOf, isLost, tasksMounting } from './volume-users.ts'
+
+const MAX_REFUSALS = 3
+/** One transaction places all volumes of a group. */
+const MAX_PLACED = 100
+
+export type RestorePlace =
+  | { readonly kind: 'node'; readonly nodeId: string; readonly volumes: readonly Restoring[] }
+  | { readonly kind: 'none'; readonly reason: string }
+
+/** Why the node cannot download snapshots; empty if it can. */
+export function downloadObstacle(view: StoreView, nodeId: string): string {
+  const problem = view.get('node', nodeId)?.description.ResticProblem
+  return receiverObstacle(view, nodeId) || (problem ?? 'its swarmd is too old for backups')
+}
+
+/** Whether the restore's node is no longer the right one. */
+export function isMisplaced(view: StoreView, volume: Restoring): boolean {
+  const { nodeId, restore, spec, move } = volume
+  const { toNodeId } = restore
+  if (isDown(view.get('node', toNodeId))) return true
+  if (toNodeId === nodeId) return false
+  // If the volume's node returns while its tasks are being stopped, the download elsewhere is worth keeping.
+  return (!move && !isLost(view, volume)) || view.volumeAt(toNodeId, spec.Name) !== undefined
+}
+
+/** @param volume its restore has no node yet */
+export function placeRestore(view: StoreView, volume: Restoring): RestorePlace {
+  if (!isLost(view, volume)) return { kind: 'node', nodeId: volume.nodeId, volumes: [volume] }
+  const moving = movingGroup(view, groupOf(view, volume))
+  const others = moving.volumes
+    .filter(isRestoring)
+    .filter((other) => other.id !== volume.id && other.restore.toNodeId === '' && isLost(view, other))
+  const volumes = [volume, ...others].slice(0, MAX_PLACED)
+  const pending = view.list('volume').filter(isRestoring)
+  const options = rankedNodes(view, volume, moving.tasks, pending).map(({ id }) => ({
+    id,
+    obstacle: obstacleOn(view, volumes, id, pending),
+  }))
+  const able = options.filter(({ obstacle }) => !obstacle)
+  // If each companion has a node, but they have none in common, no node that joins is awaited. The writers then must not wait for the others.
+  const isApart = (): boolean => moving.tasks.every((task) => options.some(({ id }) => suitsAll(view, [task], id)))
+  const best = able.find(({ id }) => suitsAll(view, moving.tasks, id)) ?? (isApart() ? able[0] : undefined)
+  if (best) return { kind: 'node', nodeId: best.id, volumes }
+  const services = [...new Set(moving.tasks.map(({ serviceName }) => serviceName))].sort(compareText).join(', ')
+  const refusals = options
+    .slice(0, MAX_REFUSALS)
+    .map(({ id, obstacle }) => `${nodeName(view, id)}: ${obstacle || `not all of ${services} can run there`}`)
+  return { kind: 'none', reason: refusals.sort(compareText).join('; ') }
+}
+
+/** All nodes, the best first. */
+function rankedNodes(
+  view: StoreView,
+  { nodeId, restore, problem }: Restoring,
+  tasks: readonly Task[],
+  pending: readonly Restoring[],
+): readonly Node[] {
+  const homes = new Set(
+    tasks
+      .flatMap((task) => neededVolumes(view, task).flat())
+      .map((other) => other.restore?.toNodeId || (isLost(view, other) ? '' : other.nodeId)),
+  )
+  const rankOf = (node: Node): readonly number[] => [
+    Number(isDown(node)),
+    Number(problem?.action === 'restore' && problem.nodeId === node.id),
+    Number(!homes.has(node.id)),
+    Number(node.id !== nodeId && node.id !== restore.preferredNodeId),
+    Number((node.spec.Availability ?? 'active') !== 'active'),
+    cutPeers(view, node.id).length,
+    view.volumesOfNode(node.id).length + pending.filter((other) => other.restore.toNodeId === node.id).length,
+  ]
+  return view
+    .list('node')
+    .map((node) => ({ node, rank: rankOf(node) }))
+    .sort((a, b) => a.rank.map((one, at) => one - b.rank[at]!).find(Boolean) ?? compareText(a.node.id, b.node.id))
+    .map(({ node }) => node)
+}
+
+/** @param pending all volumes that are being restored; the tasks of those that come to the node need room there too */
+function obstacleOn(
+  view: StoreView,
+  volumes: readonly Restoring[],
+  nodeId: string,
+  pending: readonly Restoring[],
+): string {
+  const obstacle = downloadObstacle(view, nodeId) || volumes.map((one) => nameObstacle(view, one, nodeId)).find(Boolean)
+  const coming = pending.filter((other) => other.restore.toNodeId === nodeId && other.nodeId !== nodeId)
+  return obstacle || tasksObstacle(view, [...coming, ...volumes], view.get('node', nodeId)!, true)
+}
+
+/** A restore replaces only its own volume, so another node must have nothing under the name. */
+function nameObstacle(view: StoreView, volume: Volume, nodeId: string): string {
+  const { id, spec, leftBehind, guest, slots } = volume
+  const others = view.volumesNamed(spec.Name).filter((other) => other.id !== id)
+  if (
+    leftBehind.some((left) => left.nodeId === nodeId) ||
+    others.some((other) => closedNodes(other).includes(nodeId) && other.nodeId !== nodeId)
+  )
+    return `its volume ${spec.Name} is being replaced or renamed`
+  if (nodeId === volume.nodeId) return ''
+  if (view.volumeAt(nodeId, spec.Name) || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
+    return `it has another volume ${spec.Name}`
+  const service = guest && slots.length === 0 ? view.byName('service', guest.service) : undefined
+  if (!service) return ''
+  if (view.get('node', volume.nodeId))
+    return `the volume of a global service stays on node ${nodeName(view, volume.nodeId)}`
+  const waits = (task: Task): boolean =>
+    isLive(task) && isOfGlobalService(view, task) && dataMounts(task).some(({ name }) => name === spec.Name)
+  return view.tasksOfNode(nodeId).some(waits) ? '' : `no task of ${guest?.service} needs it there`
+}
