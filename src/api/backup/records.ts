@@ -1,6 +1,7 @@
 // What the store keeps about backups to a repository: how to reach it, and the last results. The repository itself is the truth about
 // which snapshots exist. All times are RFC 3339, from the leader's clock.
 
+import type { KnownRepository } from '../backups/repository-access.ts'
 import type { Recovery, StoredImage } from './recovery.ts'
 import type { StateKeys } from './state-keys.ts'
 
@@ -9,16 +10,13 @@ export const REPOSITORY_ID = 'backups'
 
 export interface RepositoryRecord {
   /** Secret: it may appear only in commands to nodes. */
-  readonly access: {
-    readonly address: string
-    readonly id: string
-    readonly password: string
-    readonly environment: Readonly<Record<string, string>>
-  }
+  readonly access: KnownRepository
   /** The keys for the cluster's state. The recipient is secret too, because it is enough to forge a state. */
   readonly keys: StateKeys
   /** Wall time up to which the due times of the schedule are served. */
   readonly servedUntilMs: number
+  /** the id for the run that a user has asked for, until it starts */
+  readonly requestedRunId?: string | undefined
   /** the current or the last run */
   readonly run?: BackupRun | undefined
   /** when the last run without a failure ended; empty if there was none */

@@ -1,5 +1,6 @@
 // Every route that swarmd answers itself.
 
+import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { builtImageRoutes } from './cluster/images/built-image-routes.ts'
 import { imagePushRoutes } from './cluster/images/image-push.ts'
 import { networkCheckRoutes } from './cluster/networks/network-check-routes.ts'
@@ -70,6 +71,7 @@ export function apiRoutes(
     ...httpRoutes(server),
     ...snapshotRoutes(server),
     ...backupRoutes(server),
+    ...repositoryRoutes(server),
     ...accessRoutes(server),
     ...userRoutes(server),
     ...channelRoutes(server),

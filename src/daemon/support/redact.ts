@@ -1,6 +1,7 @@
 // Removes secrets from support bundles, because users send them to other people. Objects lose every value that may contain a secret; texts
 // lose known secrets and whatever looks like one. Names and states remain.
 
+import { shownAddress } from '../../api/backups/repository-access.ts'
 import { BEFORE_HOOK_OUTPUT } from '../../api/hooks/task-hooks.ts'
 import { settingOf } from '../../api/settings/table.ts'
 import { isRecord } from '../../api/spec-equality.ts'
@@ -87,7 +88,8 @@ export function* secretsOf(view: StoreView): Iterable<string> {
   }
   for (const { address } of view.list('channel')) yield address
   for (const { access, keys } of view.list('repository')) {
-    yield* [access.password, keys.recipient]
+    yield* [access.password, access.sshKey ?? '', keys.recipient]
+    if (shownAddress(access.address) !== access.address) yield access.address
     yield* Object.values(access.environment).filter((word) => word.length >= MIN_REDACTED_LENGTH)
   }
   const cluster = view.cluster()

@@ -1,6 +1,9 @@
 // Reads and changes what the store keeps about the cluster's repository.
 
-import { REPOSITORY_ID, type RepositoryRecord, type VolumeBackup } from '../../api/backup/records.ts'
+import { type BackupRun, REPOSITORY_ID, type RepositoryRecord, type VolumeBackup } from '../../api/backup/records.ts'
+import { writerOf } from '../../api/backup/recovery.ts'
+import type { KnownRepository } from '../../api/backups/repository-access.ts'
+import type { SnapshotOrigin } from '../../api/backups/snapshot-tags.ts'
 import type { Repository, Volume } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
@@ -16,6 +19,22 @@ export function requireRepository(view: StoreView): Repository {
   const repository = repositoryOf(view)
   if (repository) return repository
   throw new CodedError('CONFLICT', 'the cluster has no repository for backups: set one with "swarmctl backup init"')
+}
+
+/** @throws {CodedError} CONFLICT */
+export function refuseRehearsal(repository: Repository | undefined): void {
+  if (!repository?.recovery?.isRehearsal) return
+  throw new CodedError('CONFLICT', 'this cluster is a rehearsal, which only reads its repository: use the real cluster')
+}
+
+/** What a command to a node says about the repository. */
+export function accessOf({ access, recovery }: Repository): KnownRepository {
+  return recovery?.isRehearsal ? { ...access, isReadOnly: true } : access
+}
+
+export function originOf(view: StoreView, { recovery }: Repository, { id, number }: BackupRun): SnapshotOrigin {
+  const clusterId = view.cluster()?.id ?? ''
+  return { clusterId, writer: writerOf(recovery, clusterId), runId: id, number }
 }
 
 /** Changes fields of the repository's record. Does nothing while backups are off, or if `change` returns undefined. */

@@ -5,6 +5,7 @@ import { clusterSettingProblem } from '../../api/label-checks.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
+import { backupTimingProblem } from '../cron/backup-timing.ts'
 
 /** @param spec the cluster's settings, with defaults for absent values */
 export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
@@ -16,6 +17,7 @@ export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
     throw invalidArgument('heartbeat time period cannot be a negative duration')
   }
   validateLabelSize(spec.Labels, stored?.Labels)
-  const setting = clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {}))
+  const setting =
+    clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {})) ?? backupTimingProblem(spec.Labels)
   if (setting !== undefined) throw invalidArgument(setting)
 }

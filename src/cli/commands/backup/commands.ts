@@ -1,5 +1,8 @@
 // `swarmctl backup`: backups of the whole cluster to a restic repository.
 
 import type { Command } from '../../command.ts'
+import { initCommand, offCommand } from './init.ts'
+import { listCommand } from './list.ts'
+import { runCommand } from './run.ts'
 
-export const backupCommands: readonly Command[] = []
+export const backupCommands: readonly Command[] = [initCommand, listCommand, offCommand, runCommand]

@@ -1,0 +1,78 @@
+// The requests and answers below /swarmd/backups that set the repository, follow a run and list snapshots.
+
+import type { StepName } from '../backup/records.ts'
+import type { StateKeys } from '../backup/state-keys.ts'
+import type { RepositoryAccess } from './repository-access.ts'
+import type { SnapshotSubject } from './snapshot-tags.ts'
+
+export interface RepositoryRequest {
+  /** with the user's password, which the cluster does not store */
+  readonly Access: RepositoryAccess
+  readonly Keys: StateKeys
+}
+
+export interface RepositoryJson {
+  readonly ID: string
+  /** without a password */
+  readonly Address: string
+  readonly IsNew: boolean
+  /** RFC 3339; absent without a schedule */
+  readonly NextRunAt?: string
+  /** the nodes that cannot use the repository */
+  readonly Problems: readonly NodeProblemJson[]
+}
+
+export interface NodeProblemJson {
+  readonly Node: string
+  readonly Message: string
+}
+
+export interface RunsJson {
+  /** the id of the run that a user has asked for, until it starts */
+  readonly RequestedID?: string
+  /** the current or the last run */
+  readonly Run?: RunJson
+}
+
+export interface RunJson {
+  readonly ID: string
+  readonly StartedAt: string
+  /** empty while the run lasts */
+  readonly EndedAt: string
+  readonly Failed: boolean
+  /** why the run could store nothing */
+  readonly Error?: string
+  readonly Volumes: readonly RunVolumeJson[]
+  /** the steps that have ended */
+  readonly Steps: readonly { readonly Name: StepName; readonly Failed: boolean; readonly Message: string }[]
+}
+
+export interface RunVolumeJson {
+  readonly Name: string
+  readonly Node: string
+  /** `skipped` is no failure: backups cannot cover the volume, or it is being restored. */
+  readonly State: 'pending' | 'stored' | 'failed' | 'skipped'
+  /** why it waits, has failed or was skipped */
+  readonly Reason?: string
+  readonly Snapshot?: {
+    readonly ID: string
+    readonly SizeBytes: number
+    readonly AddedBytes: number
+    readonly PauseMs: number
+  }
+}
+
+export interface SnapshotJson {
+  /** restic's full id */
+  readonly ID: string
+  readonly Kind: SnapshotSubject['kind']
+  /** the name of the volume or image; empty for the state */
+  readonly Name: string
+  /** the number of its run */
+  readonly Run: number
+  readonly TakenAt: string
+  /** These are set only for a volume. */
+  readonly Stack?: string
+  readonly Node?: string
+  readonly SizeBytes?: number
+}

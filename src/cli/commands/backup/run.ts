@@ -1,0 +1,86 @@
+// `swarmctl backup run` asks the leader for a backup and follows it. The run does not depend on this client.
+
+import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
+import { bytesSize } from '../../../lib/go-text/units.ts'
+import { sleep } from '../../../lib/time/clock.ts'
+import type { Command, Context } from '../../command.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { type Flags, noWaitFlag } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { askBackups } from './ask-backups.ts'
+
+const POLL_MS = 250
+const INTERRUPTED = 130
+/** An election, or the restart of the only manager, takes less. */
+const OUTAGE_MS = 60_000
+
+async function run(context: Context, flags: Flags): Promise<void> {
+  const { ID } = await askBackups<{ readonly ID: string }>(context, 'POST', 'runs/create')
+  if (flags.on('detach')) return void context.stdout.write('The backup runs in the background.\n')
+  const ended = await follow(context, ID)
+  if (ended.Error) throw new CliError(`nothing was backed up: ${ended.Error}`)
+  if (!ended.Failed) return void context.stdout.write('The backup is complete.\n')
+  const failed = [
+    ...ended.Volumes.flatMap((volume) => (volume.State === 'failed' ? nameOf(volume) : [])),
+    ...ended.Steps.flatMap(({ Name, Failed }) => (Failed ? Name : [])),
+  ]
+  throw new CliError(`the backup has failed for ${failed.join(', ') || 'a volume'}; the cluster will try again`)
+}
+
+/** Prints each line when it is new. Lines are never overwritten, because a terminal's width would cut the reasons. */
+async function follow(context: Context, id: string): Promise<RunJson> {
+  const reader = new RetryingReader(context.clock, OUTAGE_MS)
+  const interrupted = context.interrupted()
+  const printed = new Set<string>()
+  const print = (line: string): void => {
+    if (!printed.has(line)) context.stdout.write(`${line}\n`)
+    printed.add(line)
+  }
+  while (!interrupted.aborted) {
+    const runs = await reader.read(() => askBackups<RunsJson>(context, 'GET', 'runs'))
+    if (runs?.RequestedID === id) {
+      if (runs.Run?.EndedAt === '') print(`waiting for the backup that began at ${runs.Run.StartedAt.slice(0, 19)}Z`)
+    } else if (runs) {
+      // A later run is as good as the requested one.
+      if (!runs.Run)
+        throw new CliError("the backup was cancelled, because the cluster's repository or state was replaced")
+      for (const line of linesOf(runs.Run)) print(line)
+      if (runs.Run.EndedAt !== '') return runs.Run
+    }
+    await sleep(context.clock, POLL_MS, interrupted)
+  }
+  throw new CliError(`The backup continues in the background. "${PROGRAM} status" will report a failure.`, INTERRUPTED)
+}
+
+function linesOf({ Volumes, Steps }: RunJson): readonly string[] {
+  return [
+    ...Volumes.flatMap((volume) => {
+      const text = volumeText(volume)
+      return text ? `${nameOf(volume)}: ${text}` : []
+    }),
+    ...Steps.flatMap(({ Name, Failed, Message }) => (Message ? `${Name}: ${Failed ? 'FAILED: ' : ''}${Message}` : [])),
+  ]
+}
+
+function nameOf({ Node, Name }: RunVolumeJson): string {
+  return Name.startsWith('/') ? `${Node}:${Name}` : `${Node}/${Name}`
+}
+
+function volumeText({ State, Reason, Snapshot }: RunVolumeJson): string | undefined {
+  if (Snapshot) {
+    const { ID, SizeBytes, AddedBytes, PauseMs } = Snapshot
+    return `snapshot ${ID.slice(0, 8)}, ${bytesSize(SizeBytes)}, ${bytesSize(AddedBytes)} new, paused for ${PauseMs}ms`
+  }
+  if (State === 'pending') return Reason && `waiting: ${Reason}`
+  return `${State === 'failed' ? 'FAILED' : 'not backed up'}: ${Reason}`
+}
+
+export const runCommand: Command = {
+  name: 'run',
+  usage: '[OPTIONS]',
+  summary: "Back up the volumes, the images and the cluster's state now",
+  flags: [noWaitFlag('the backup to end')],
+  operands: { min: 0, max: 0 },
+  run,
+}

@@ -1,0 +1,26 @@
+// Lists the cluster's own snapshots. A repository may also hold those of other clusters and programs.
+
+import { isOwnSnapshot } from '../../api/backup/recovery.ts'
+import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
+import type { Repository } from '../../api/objects.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { BackupCommands } from '../links/backup-commands.ts'
+import type { NodeCommands } from '../links/node-commands.ts'
+import type { StoreView } from '../store/types.ts'
+import { accessOf } from './repository.ts'
+import { onRepositoryNode } from './repository-nodes.ts'
+
+/** The oldest comes first. Runs are ordered by their numbers, so that a wrong clock does not count. */
+export async function listSnapshots(
+  context: { readonly view: StoreView; readonly commands: NodeCommands; readonly signal: AbortSignal },
+  repository: Repository,
+): Promise<readonly Snapshot[]> {
+  const { view, commands, signal } = context
+  const all = await onRepositoryNode(context, (nodeId) =>
+    new BackupCommands(commands, nodeId, signal).list({ repository: accessOf(repository) }),
+  )
+  const clusterId = view.cluster()?.id ?? ''
+  return all
+    .filter((snapshot) => snapshot.clusterId === clusterId && isOwnSnapshot(snapshot, repository.recovery, clusterId))
+    .sort((a, b) => a.number - b.number || a.timeMs - b.timeMs || compareText(a.id, b.id))
+}

@@ -1,0 +1,204 @@
+// Carries out a run: first the volumes, then the steps. Each result goes into the store at once, so a new leader repeats only the work that
+// was under way. A part that fails is recorded, and the run goes on; next-run.ts then plans a retry.
+
+import { type BackupRun, STEP_NAMES, type StepName, type StepResult } from '../../api/backup/records.ts'
+import type { Volume } from '../../api/objects.ts'
+import { backoffMs } from '../../lib/async/backoff.ts'
+import { assert, errorCode, errorMessage } from '../../lib/errors.ts'
+import { formatTime, sleep } from '../../lib/time/clock.ts'
+import type { Surveyor } from '../volumes/surveyor.ts'
+import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
+import type { VolumeGroup } from '../volumes/volume-users.ts'
+import { eachNode } from './each-node.ts'
+import { listSnapshots } from './list-snapshots.ts'
+import { trimLocalCopies } from './local-copies.ts'
+import { changeRepository, requireRepository } from './repository.ts'
+import { RUN_STEPS, type StepContext } from './run-steps.ts'
+import { failVolumes, storeVolumes } from './store-volumes.ts'
+import { type VolumeTurn, volumeTurn } from './volume-turn.ts'
+
+export interface RunOptions extends Omit<StepContext, 'repository' | 'run' | 'signal'> {
+  readonly surveyor: Pick<Surveyor, 'catchUp'>
+  readonly keeper: Pick<VolumeKeeper, 'isBusy'>
+}
+
+/** Each node stores one group of volumes at a time. */
+const NODES_AT_ONCE = 4
+/** How long a run waits for moves, copies and migrations, after it has stored all that it could store at once. */
+const PATIENCE_MS = 30 * 60_000
+/** A migration that keeps failing would make each snapshot outdated, and each snapshot pauses containers. */
+const MAX_SNAPSHOTS = 3
+const POLL_MS = 500
+const MAX_INTERRUPTIONS = 5
+const INTERRUPTION_MS = { first: 1_000, max: 16_000 }
+/** These errors say nothing about the volume or the repository, so the work is repeated within the run. */
+const INTERRUPTIONS: ReadonlySet<string> = new Set([
+  'NODE_UNREACHABLE',
+  'STREAM_LOST',
+  'STREAM_TIMEOUT',
+  'STREAMS_EXHAUSTED',
+  'ENGINE_UNAVAILABLE',
+  'WRITERS_CHANGED',
+  'REPOSITORY_LOCKED',
+  'NOT_LEADER',
+  'NO_LEADER',
+  'PROPOSAL_DROPPED',
+  'PROPOSAL_UNKNOWN',
+])
+/** A record has changed or gone since it was read. */
+const OUTDATED: ReadonlySet<string> = new Set(['OUT_OF_SEQUENCE', 'NOT_FOUND'])
+
+export class Run {
+  readonly #options: RunOptions
+  readonly #signal: AbortSignal
+  /** by the id of a volume, or the name of a step */
+  readonly #interruptions = new Map<string, number>()
+  /** by the id of a volume: how often this leader has stored it */
+  readonly #snapshots = new Map<string, number>()
+  /** monotonic time; Infinity until the first pass over the volumes has ended */
+  #waitsUntilMs = Infinity
+
+  /** @param signal must abort when the repository's record is removed, or its access changes */
+  constructor(options: RunOptions, signal: AbortSignal) {
+    this.#options = options
+    this.#signal = signal
+  }
+
+  /** @throws if a result cannot be stored, or the signal aborts */
+  async finish(): Promise<void> {
+    const { log } = this.#options
+    for (let { run } = this.#context(); run.endedAt === ''; { run } = this.#context()) {
+      const step = STEP_NAMES.find((name) => !run.steps[name])
+      if (run.number === 0) await this.#begin()
+      else if (step === undefined) await this.#end()
+      // Nothing is awaited between this check and the step `state`, so that the state belongs to the volumes' snapshots.
+      else if (!run.steps.state && this.#hasOpenVolumes()) await this.#passOverVolumes()
+      else await this.#step(step)
+    }
+    const { number, hasFailed, error } = this.#context().run
+    if (hasFailed) log.warn({ number, err: error }, 'backup failed')
+    else log.info({ number }, 'backup completed')
+  }
+
+  #context(): StepContext {
+    this.#signal.throwIfAborted()
+    const repository = requireRepository(this.#options.view)
+    assert(repository.run, 'only a change of the repository removes a run')
+    return { ...this.#options, repository, run: repository.run, signal: this.#signal }
+  }
+
+  /** Reads the repository first, so that no container is paused for a store that does not work. */
+  async #begin(): Promise<void> {
+    const context = this.#context()
+    const { view, surveyor } = this.#options
+    let number: number
+    try {
+      number = ((await listSnapshots(context, context.repository)).at(-1)?.number ?? 0) + 1
+    } catch (error) {
+      if (!(await this.#isRepeated('begin', error))) await this.#end(errorMessage(error))
+      return
+    }
+    // The volumes of a stack that was deployed a moment ago are not reported yet.
+    await eachNode(view.list('node'), ({ id }) => surveyor.catchUp(id, this.#signal))
+    await trimLocalCopies(context)
+    await this.#change(() => ({ number }))
+  }
+
+  async #end(error?: string): Promise<void> {
+    const endedAt = formatTime(this.#options.clock.wallMs())
+    await changeRepository(this.#options, () => {
+      const { run } = this.#context()
+      const hasFailed = run.hasFailed || error !== undefined
+      return {
+        run: { ...run, endedAt, hasFailed, ...(error && { error }) },
+        ...(!hasFailed && { succeededAt: endedAt }),
+      }
+    })
+  }
+
+  #turnOf(volume: Volume): VolumeTurn {
+    const { view, clock } = this.#options
+    const mayWait = clock.nowMs() < this.#waitsUntilMs && (this.#snapshots.get(volume.id) ?? 0) < MAX_SNAPSHOTS
+    return volumeTurn(view, this.#context().run, volume, mayWait)
+  }
+
+  #hasOpenVolumes(): boolean {
+    return this.#options.view.list('volume').some((volume) => isOpen(this.#turnOf(volume)))
+  }
+
+  async #passOverVolumes(): Promise<void> {
+    const { view, clock } = this.#options
+    // A volume's node may have left the cluster, so the ids come from the volumes.
+    const nodeIds = [...new Set(view.list('volume').map(({ nodeId }) => nodeId))].sort()
+    await eachNode(
+      nodeIds,
+      async (nodeId) => {
+        for (const id of view.volumesOfNode(nodeId).map((volume) => volume.id)) await this.#serve(id)
+      },
+      NODES_AT_ONCE,
+    )
+    this.#waitsUntilMs = Math.min(this.#waitsUntilMs, clock.nowMs() + PATIENCE_MS)
+    if (this.#hasOpenVolumes()) await sleep(clock, POLL_MS, this.#signal)
+  }
+
+  async #serve(volumeId: string): Promise<void> {
+    const { view, keeper, clock } = this.#options
+    const volume = view.get('volume', volumeId)
+    if (!volume) return
+    const turn = this.#turnOf(volume)
+    if (turn.kind === 'fail') await failVolumes(this.#context(), [volume], turn.reason)
+    if (turn.kind !== 'store') return
+    // A copy that is under way goes first, so that its pause and this one do not add up. One that never rests cannot block the run.
+    if (clock.nowMs() < this.#waitsUntilMs && turn.group.some(({ id }) => keeper.isBusy(id))) return
+    await this.#store(turn.group)
+  }
+
+  async #store(group: VolumeGroup): Promise<void> {
+    const [{ id, nodeId }] = group
+    try {
+      await storeVolumes(this.#context(), group)
+      for (const one of group) this.#snapshots.set(one.id, (this.#snapshots.get(one.id) ?? 0) + 1)
+    } catch (error) {
+      if (OUTDATED.has(errorCode(error) ?? '') || (await this.#isRepeated(id, error))) return
+      const message = `node ${nodeName(this.#options.view, nodeId)} could not store it: ${errorMessage(error)}`
+      await failVolumes(this.#context(), group, message)
+    }
+  }
+
+  async #step(name: StepName): Promise<void> {
+    let result: StepResult
+    try {
+      result = { hasFailed: false, message: (await RUN_STEPS[name]?.(this.#context())) ?? '' }
+    } catch (error) {
+      if (await this.#isRepeated(name, error)) return
+      result = { hasFailed: true, message: errorMessage(error) }
+      this.#options.log.warn({ step: name, err: result.message }, 'a step of a backup failed')
+    }
+    await this.#change((run) => ({
+      steps: { ...run.steps, [name]: result },
+      hasFailed: run.hasFailed || result.hasFailed,
+    }))
+  }
+
+  /** Whether the work gets another attempt in this run. If so, waits for it. */
+  async #isRepeated(key: string, error: unknown): Promise<boolean> {
+    this.#signal.throwIfAborted()
+    const count = this.#interruptions.get(key) ?? 0
+    if (!INTERRUPTIONS.has(errorCode(error) ?? '') || count >= MAX_INTERRUPTIONS) return false
+    this.#interruptions.set(key, count + 1)
+    await sleep(this.#options.clock, backoffMs(INTERRUPTION_MS, count), this.#signal)
+    return true
+  }
+
+  #change(change: (run: BackupRun) => Partial<BackupRun>): Promise<void> {
+    return changeRepository(this.#options, () => {
+      const { run } = this.#context()
+      return { run: { ...run, ...change(run) } }
+    })
+  }
+}
+
+function isOpen({ kind }: VolumeTurn): boolean {
+  return kind !== 'done' && kind !== 'skip'
+}

@@ -1,0 +1,89 @@
+// Has a node store a group of volumes, and writes the results into the volumes' records.
+
+import type { VolumeBackup } from '../../api/backup/records.ts'
+import type { VolumeToStore } from '../../api/backups/commands.ts'
+import type { Volume } from '../../api/objects.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { copySettings } from '../../api/volumes/labels.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import { BackupCommands } from '../links/backup-commands.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
+import { type StoreView, updateTo } from '../store/types.ts'
+import { unchanged } from '../store/unchanged.ts'
+import { updated } from '../volumes/binding.ts'
+import { bySeniority } from '../volumes/seniority.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
+import { lineageOf, type VolumeGroup } from '../volumes/volume-users.ts'
+import { labelsInEffect } from './coverage.ts'
+import { accessOf, backupOf, originOf, repositoryOf } from './repository.ts'
+import type { StepContext } from './run-steps.ts'
+
+export async function storeVolumes(context: StepContext, group: VolumeGroup): Promise<void> {
+  const { view, proposer, commands, repository, run, clock, log, signal } = context
+  // A transaction that changes nothing proves that this manager still leads, and that the records are current.
+  const index = await proposer.propose(group.map(unchanged))
+  const settings = group.flatMap((volume) => labelsInEffect(view, volume).map(copySettings))
+  const { pauseMs, snapshots } = await new BackupCommands(commands, group[0].nodeId, signal).storeVolumes({
+    repository: accessOf(repository),
+    origin: originOf(view, repository, run),
+    nowMs: clock.wallMs(),
+    volumes: group.map((volume) => toStore(view, volume)),
+    maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
+  })
+  await record(context, group, (_, at) => {
+    const { snapshotId, timeMs, sizeBytes, addedBytes } = snapshots[at]!
+    return { stored: { runId: run.id, snapshotId, takenAt: formatTime(timeMs), index, sizeBytes, addedBytes, pauseMs } }
+  })
+  log.info({ volumes: group.map(({ spec }) => spec.Name), nodeId: group[0].nodeId, pauseMs }, 'volumes backed up')
+}
+
+/** Records that the run gives these volumes up. Each keeps its last good snapshot. */
+export async function failVolumes(context: StepContext, group: VolumeGroup, message: string): Promise<void> {
+  const { view, run, clock, log } = context
+  const failure = { runId: run.id, message, at: formatTime(clock.wallMs()) }
+  await record(context, group, (volume) => ({ stored: backupOf(view, volume)?.stored, failure }))
+  const volumes = group.map(({ spec }) => spec.Name)
+  log.warn({ volumes, nodeId: group[0].nodeId, err: message }, 'could not back up volumes')
+}
+
+function toStore(view: StoreView, volume: Volume): VolumeToStore {
+  const { id, spec, stamp, nodeId, slots, guest } = volume
+  const lineage = lineageOf(volume)
+  const claim = slots.toSorted(bySeniority)[0]
+  const labels = labelsInEffect(view, volume)
+  const reached = lineage && { branch: lineage.branch, state: lineage.state, past: lineage.past }
+  return {
+    source: { id, name: spec.Name, stamp, ...(reached && { reached }) },
+    identity: {
+      name: spec.Name,
+      line: lineage?.line ?? id,
+      stack: (claim ?? guest)?.stack ?? spec.Labels[STACK_LABEL] ?? '',
+      service: (claim ?? guest)?.service ?? '',
+      slot: claim?.slot ?? 0,
+      node: nodeName(view, nodeId),
+      labels: spec.Labels,
+    },
+    hook: labels.map((one) => copySettings(one).hook).find(Boolean) ?? '',
+  }
+}
+
+/** A volume that was moved or replaced meanwhile gets no result, so the run takes it again. */
+async function record(
+  context: StepContext,
+  group: VolumeGroup,
+  resultOf: (volume: Volume, at: number) => Omit<VolumeBackup, 'repositoryId'>,
+): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const repository = repositoryOf(view)
+    if (context.signal.aborted || repository?.run?.id !== context.run.id) return undefined
+    const results = group.flatMap(({ id, stamp }, at) => {
+      const volume = view.get('volume', id)
+      if (volume?.stamp !== stamp) return []
+      return { volume, backup: { repositoryId: repository.access.id, ...resultOf(volume, at) } }
+    })
+    const changes = results.map(({ volume, backup }) => updated(volume, { backup }))
+    if (!repository.run.hasFailed && results.some(({ backup }) => backup.failure))
+      changes.push(updateTo({ ...repository, run: { ...repository.run, hasFailed: true } }))
+    return changes.length > 0 ? changes : undefined
+  })
+}

@@ -1,0 +1,64 @@
+// Asks for a run, and shows how far the current one is.
+
+import { type BackupRun, STEP_NAMES } from '../../../api/backup/records.ts'
+import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
+import type { Volume } from '../../../api/objects.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
+import { volumeTurn } from '../../backups/volume-turn.ts'
+import type { StoreView } from '../../store/types.ts'
+import { nodeName } from '../../volumes/volume-texts.ts'
+import type { ControlContext } from '../context.ts'
+
+/**
+ * Returns the id of a run that reads every volume after this request. So it follows a run that is under way, and all requests until its
+ * start share it.
+ */
+export async function requestRun(context: ControlContext): Promise<string> {
+  refuseRehearsal(requireRepository(context.view))
+  let id = context.objectId
+  await changeRepository(context, ({ requestedRunId }) => {
+    id = requestedRunId ?? context.objectId
+    return requestedRunId ? undefined : { requestedRunId: id }
+  })
+  return id
+}
+
+export function runsJson(view: StoreView): RunsJson {
+  const { run, requestedRunId } = requireRepository(view)
+  return { ...(requestedRunId && { RequestedID: requestedRunId }), ...(run && { Run: runJson(view, run) }) }
+}
+
+function runJson(view: StoreView, run: BackupRun): RunJson {
+  const volumes = view.list('volume').flatMap((volume) => {
+    const state = stateOf(view, run, volume)
+    return state ? { Name: volume.spec.Name, Node: nodeName(view, volume.nodeId), ...state } : []
+  })
+  return {
+    ID: run.id,
+    StartedAt: run.startedAt,
+    EndedAt: run.endedAt,
+    Failed: run.hasFailed,
+    ...(run.error && { Error: run.error }),
+    Volumes: volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Node, b.Node)),
+    Steps: STEP_NAMES.flatMap((Name) => {
+      const step = run.steps[Name]
+      return step ? { Name, Failed: step.hasFailed, Message: step.message } : []
+    }),
+  }
+}
+
+function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolumeJson, 'Name' | 'Node'> | undefined {
+  if (run.number === 0) return undefined
+  const { stored, failure } = backupOf(view, volume) ?? {}
+  if (failure?.runId === run.id) return { State: 'failed', Reason: failure.message }
+  const turn = volumeTurn(view, run, volume, true)
+  // What changes after the state was stored is for the next run.
+  if (!run.steps.state && turn.kind !== 'done' && turn.kind !== 'skip')
+    return { State: 'pending', ...(turn.kind === 'wait' && { Reason: turn.reason }) }
+  if (stored && stored.index >= run.fromIndex) {
+    const { snapshotId: ID, sizeBytes: SizeBytes, addedBytes: AddedBytes, pauseMs: PauseMs } = stored
+    return { State: 'stored', Snapshot: { ID, SizeBytes, AddedBytes, PauseMs } }
+  }
+  return turn.kind === 'skip' ? { State: 'skipped', Reason: turn.reason } : undefined
+}

@@ -1,0 +1,28 @@
+// Lists the cluster's snapshots for `swarmctl backup ls`.
+
+import type { SnapshotJson } from '../../../api/backups/json.ts'
+import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
+import { listSnapshots } from '../../backups/list-snapshots.ts'
+import { requireRepository } from '../../backups/repository.ts'
+import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
+
+/** The oldest comes first. @param name a stack or volume; empty: all snapshots */
+export async function snapshotsJson(context: MaintenanceContext, name: string): Promise<readonly SnapshotJson[]> {
+  const all = await listSnapshots(context, requireRepository(context.view))
+  return (name === '' ? all : named(all, name)).map(snapshotJson)
+}
+
+/** A volume's history includes the snapshots from before it was renamed. */
+function named(all: readonly Snapshot[], name: string): readonly Snapshot[] {
+  const volumes = all.filter((snapshot) => snapshot.kind === 'volume')
+  const lines = new Set(volumes.flatMap((snapshot) => (snapshot.name === name ? snapshot.line : [])))
+  return volumes.filter(({ stack, line }) => stack === name || lines.has(line))
+}
+
+function snapshotJson(snapshot: Snapshot): SnapshotJson {
+  const common = { ID: snapshot.id, Kind: snapshot.kind, Run: snapshot.number, TakenAt: formatTime(snapshot.timeMs) }
+  if (snapshot.kind !== 'volume') return { ...common, Name: snapshot.kind === 'image' ? snapshot.name : '' }
+  const { name: Name, stack: Stack, node: Node, sizeBytes: SizeBytes } = snapshot
+  return { ...common, Name, Stack, Node, SizeBytes }
+}
