@@ -26,6 +26,7 @@ import { OWN_FEATURE_LEVEL } from '../manager/store/own-level.ts'
 import { rootDigest } from '../manager/trust/join-token.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
+import { ResticBackups } from '../worker/backups/restic-backups.ts'
 import { BindProbe } from '../worker/docker/bind-probe.ts'
 import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
@@ -42,6 +43,7 @@ import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { type AddressChange, AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { boundHost, hostOf, localAddress } from './addresses.ts'
+import { saveImage } from './api/engine/image-store.ts'
 import { ContainerAttachments } from './container-attachments.ts'
 import { disksOf } from './disk/disk-level.ts'
 import { unusedImagesFile, usageFile } from './disk/history-files.ts'
@@ -94,6 +96,7 @@ export class ClusterNode {
   /** attachments of plain containers (`docker run --network`) to cluster networks */
   readonly attachments: ContainerAttachments
   readonly volumes: EngineVolumes
+  readonly backups: ResticBackups
   readonly usage: UsageMonitor
   /** the advertised IP address */
   readonly address: string
@@ -167,6 +170,13 @@ export class ClusterNode {
       random,
       log,
     })
+    this.backups = new ResticBackups({
+      volumes: this.volumes,
+      saveImage: (name) => saveImage(new Engine(engineAddress, clock), name),
+      runDirectory: join(options.execRoot, 'backups'),
+      clock,
+      random,
+    })
     this.usage = new UsageMonitor({
       meter: new KernelMeter(),
       storage: usageFile(directory),
@@ -204,6 +214,7 @@ export class ClusterNode {
         dismiss: () => dataPlane.dismissWitness(),
       },
       volumes: this.volumes,
+      backups: this.backups,
       lookAtSources: (paths) => sources.lookAt(paths),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),

@@ -62,7 +62,17 @@ export class BackupStore {
   /** Also starts it again after `kill`, with the same data. */
   async start(): Promise<this> {
     if (this.#running) return this
-    const alone = ['setpriv', '--pdeathsig', 'KILL', 'unshare', '--pid', '--mount', '--fork', '--kill-child', '--mount-proc']
+    const alone = [
+      'setpriv',
+      '--pdeathsig',
+      'KILL',
+      'unshare',
+      '--pid',
+      '--mount',
+      '--fork',
+      '--kill-child',
+      '--mount-proc',
+    ]
     const [program = '', ...args] = this.#place.clientArgv([...alone, ...this.#server.argv])
     const log = openSync(join(this.#folder, 'log'), 'a')
     const env = { PATH: process.env.PATH, HOME: this.#folder }
@@ -118,7 +128,18 @@ export async function startS3Store(place: Place, folder: string): Promise<Backup
   const at = (name: string): string => join(folder, name)
   mkdirSync(at('data'), { recursive: true })
   const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', at('tls.key')]
-  await must(['openssl', 'req', '-x509', ...key, '-subj', '/CN=s3', '-addext', `subjectAltName=IP:${host}`, '-out', at('tls.pem')])
+  await must([
+    'openssl',
+    'req',
+    '-x509',
+    ...key,
+    '-subj',
+    '/CN=s3',
+    '-addext',
+    `subjectAltName=IP:${host}`,
+    '-out',
+    at('tls.pem'),
+  ])
   const credentials = [{ accessKey: S3_KEYS.AWS_ACCESS_KEY_ID, secretKey: S3_KEYS.AWS_SECRET_ACCESS_KEY }]
   const actions = ['Admin', 'Read', 'Write', 'List']
   writeFileSync(at('s3.json'), JSON.stringify({ identities: [{ name: 'lab', credentials, actions }] }))

@@ -82,7 +82,7 @@ export type BackupCommand =
   | ({ readonly kind: 'check-repository'; readonly part: number; readonly parts: number } & InRepository)
   /** Answers with the ids of the locks. */
   | ({ readonly kind: 'list-locks' } & InRepository)
-  /** Removes all locks, or those that restic takes for stale: older than 30 minutes by the node's clock, or of its own ended processes. */
+  /** Removes the locks. Without `all`, it does so only if each one belongs to an ended process of this node. */
   | ({ readonly kind: 'unlock-repository'; readonly all: boolean } & InRepository)
   /** Deletes the local copies that `store-volumes` has left for the next run, except those of the volumes with these names. */
   | { readonly kind: 'trim-local-copies'; readonly keep: readonly string[] }

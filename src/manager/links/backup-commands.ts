@@ -33,9 +33,11 @@ export class BackupCommands {
   async open(fields: Fields<'open-repository'>): Promise<OpenedRepository> {
     const answer = await this.#call({ kind: 'open-repository', ...fields })
     const { id, isNew, keyId, sshHostKeys } = (answer ?? {}) as OpenedRepository
-    const hasKey = fields.addedPassword === undefined || isId(keyId)
-    if (!isId(id) || !hasKey || typeof (sshHostKeys ?? '') !== 'string') throw malformed()
-    return { id, isNew: isNew === true, ...(isId(keyId) && { keyId }), ...(sshHostKeys && { sshHostKeys }) }
+    // restic before 0.17 tells only the first digits of a key's id.
+    const hasKey = typeof keyId === 'string' && /^[0-9a-f]{8,64}$/.test(keyId)
+    if (!isId(id) || hasKey !== (fields.addedPassword !== undefined) || typeof (sshHostKeys ?? '') !== 'string')
+      throw malformed()
+    return { id, isNew: isNew === true, ...(hasKey && { keyId }), ...(sshHostKeys && { sshHostKeys }) }
   }
 
   /** The snapshots of all clusters whose tags are valid. */

@@ -20,6 +20,15 @@ import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
 import { markOutdated, receiveTree } from './rsync.ts'
 
+/** A complete copy whose files do not come from another node. */
+export interface FilledCopy {
+  readonly id: string
+  readonly generation: number
+  /** says where the files come from */
+  readonly origin: string
+  readonly lineage?: Lineage | undefined
+}
+
 export class CopyStore {
   readonly #root: string
   readonly #clock: Clock
@@ -63,7 +72,7 @@ export class CopyStore {
     // compared, but only in a pass during which the volume's tasks keep running.
     let isExact = mark === 'exact'
     let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
-    await rm(join(incoming, 'lineage'), { force: true })
+    for (const name of ['lineage', 'origin']) await rm(join(incoming, name), { force: true })
     // Clear `since` until the disk is synced again: after a power cut, a file may have its final size and time but not its content.
     await writeFileDurably(sinceFile, '', 0o600)
     const sync = new EarlySync(incoming)
@@ -100,6 +109,28 @@ export class CopyStore {
       await sync.finish()
       await writeFileDurably(sinceFile, withChecksum(`${volume.stamp} ${sinceMs} ${isExact ? 'exact' : ''} `), 0o600)
     }
+  }
+
+  /** Whether the copy exists already. @throws {CodedError} CONFLICT if its generation has other data */
+  async has({ id, generation, origin }: FilledCopy): Promise<boolean> {
+    if (!Number.isSafeInteger(generation)) throw new CodedError('MALFORMED', 'invalid generation of a copy')
+    if (!existsSync(this.filesOf(id, generation))) return false
+    if ((await textIn(join(this.#directory(id), String(generation), 'origin'))) === origin) return true
+    throw new CodedError('CONFLICT', 'another copy of the volume is in the way: repeat the command')
+  }
+
+  /** Makes the folder `files` a complete copy, by a rename. */
+  async adopt({ id, generation, origin, lineage }: FilledCopy, files: string): Promise<void> {
+    const directory = join(this.#directory(id), String(generation))
+    await removeTree(directory) // what an installed copy has left
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+    await writeFileDurably(join(directory, 'origin'), origin, 0o600)
+    const own = parseLineage(lineage)
+    if (own && !(await writeLineage(join(directory, 'lineage'), own)))
+      throw new CodedError('VOLUME_DISK_FULL', `not enough disk space in ${this.#root}`)
+    await syncDisk(files)
+    await rename(files, this.filesOf(id, generation))
+    await syncDisk(directory)
   }
 
   async seal({ id, generation }: Command<'seal'>): Promise<void> {

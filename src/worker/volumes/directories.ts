@@ -3,10 +3,11 @@
 
 import { existsSync, type StatsFs } from 'node:fs'
 import { opendir, readdir, readFile, rename, statfs } from 'node:fs/promises'
+import { createInterface } from 'node:readline'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { runProgram } from './program.ts'
+import { runProgram, startProgram } from './program.ts'
 
 /** The disk space that a copy must leave free, because the node's containers and its manager need the disk too. */
 const RESERVE = { share: 0.05, maxBytes: 1024 ** 3 }
@@ -57,6 +58,41 @@ export async function isEmpty(path: string): Promise<boolean> {
   const directory = await orIfAbsent(opendir(path), undefined)
   if (directory) for await (const _entry of directory) return false
   return true
+}
+
+export interface TreeSize {
+  /** everything but folders */
+  readonly files: number
+  /** the sum of the files' lengths */
+  readonly sizeBytes: number
+  /** about what a copy of the tree takes on a disk */
+  readonly diskBytes: number
+}
+
+export async function measureTree(directory: string, signal: AbortSignal): Promise<TreeSize> {
+  const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n\\n']
+  // find ends with 1 if a directory disappears while it is read.
+  const { child, ended } = startProgram('find', args, { signal, tolerated: [1] })
+  const size = { files: 0, sizeBytes: 0, diskBytes: 0 }
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    const [type, bytes, blocks, links] = line.split(' ')
+    if (type !== 'd') size.files++
+    if (type === 'f') size.sizeBytes += Number(bytes)
+    size.diskBytes += (512 * Number(blocks)) / (type === 'd' ? 1 : Number(links) || 1)
+  })
+  await ended
+  return size
+}
+
+/**
+ * Turns the zeros in large files into holes, and keeps the files' times. Programs are left out, because the write would remove their
+ * capabilities. On a file system without holes, the zeros keep taking up space.
+ */
+export async function digHoles(directory: string, signal: AbortSignal): Promise<void> {
+  const script =
+    'for file; do time=$(stat -c %y "$file") && { fallocate -d "$file"; touch -m -d "$time" "$file"; } || exit; done'
+  const tests = ['-type', 'f', '-size', '+1024k', '!', '-perm', '/111']
+  await runProgram('find', [`${directory}/`, ...tests, '-exec', 'sh', '-c', script, 'sh', '{}', '+'], { signal })
 }
 
 export function reserveBytes({ blocks, bsize }: StatsFs): number {

@@ -7,14 +7,13 @@ import type { Readable, Writable } from 'node:stream'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
-import { type Changes, type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
+import { type Command, type Inventory, keptName, type SourceVolume } from '../../api/volumes/commands.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
-import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { duplexPair } from '../../lib/net/duplex-pair.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
@@ -22,9 +21,10 @@ import { readArchive, writeArchive } from './archive.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { sendFiles } from './blocks/send-files.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
-import { CopyStore } from './copy-store.ts'
+import { CopyStore, type FilledCopy } from './copy-store.ts'
 import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
+import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { PauseReaders } from './pause-readers.ts'
@@ -59,6 +59,7 @@ interface Disk {
   /** the engine's directory of volumes */
   readonly volumes: string
   readonly copies: CopyStore
+  readonly localCopies: LocalCopies
   /** a directory for snapshots, buffered patches and unpacked archives; it is emptied when swarmd starts */
   readonly scratch: string
   readonly hasReflinks: boolean
@@ -130,6 +131,7 @@ export class EngineVolumes implements NodeVolumes {
     if (maxSizeAgeMs === 0) this.#rsync = '' // a user is asking, and may just have installed another rsync
     const problem = await this.problem()
     const disk = await this.#opened
+    this.#trimLocalCopies((localCopies) => localCopies.trim(found.map(({ name }) => name)))
     const space = disk && (await statfs(disk.scratch))
     return {
       volumes,
@@ -236,8 +238,9 @@ export class EngineVolumes implements NodeVolumes {
     return this.#mutex.run('catalog', () => this.#catalog.rename(volume, keepAs))
   }
 
-  remove({ name }: Command<'remove'>): Promise<void> {
-    return this.#mutex.run('catalog', () => this.#catalog.remove(name))
+  async remove({ name }: Command<'remove'>): Promise<void> {
+    await this.#mutex.run('catalog', () => this.#catalog.remove(name))
+    this.#trimLocalCopies((localCopies) => localCopies.drop(name))
   }
 
   drop(command: Command<'drop'>): Promise<void> {
@@ -251,28 +254,58 @@ export class EngineVolumes implements NodeVolumes {
     output: Writable,
     signal: AbortSignal,
   ): Promise<void> {
-    const volume = { ...source, id: this.#options.random.id() }
-    const hold = (maxPauseMs: number, work: () => Promise<void>): Promise<number> =>
-      this.hold({ kind: 'hold', volumes: [volume], maxPauseMs }, work, signal, false)
-    const isWritten = await this.#containers.isWritten(volume.name)
-    if (settings.hook) await this.hook({ kind: 'hook', name: volume.name, command: settings.hook }, signal)
+    const { hook, maxPauseMs } = settings
+    const isWritten = await this.#containers.isWritten(source.name)
     if (!isWritten || (await this.#disk()).hasReflinks) {
-      await hold(isWritten ? settings.maxPauseMs : 0, () =>
-        writeArchive(this.#held.get(volume.id)!.files, output, signal),
-      )
+      if (hook) await this.hook({ kind: 'hook', name: source.name, command: hook }, signal)
+      const volumes = [{ ...source, id: this.#options.random.id() }]
+      const write = ([files]: readonly string[]): Promise<void> => writeArchive(files!, output, signal)
+      await this.#holdHere(volumes, isWritten ? maxPauseMs : 0, write, signal)
       return
     }
-    await this.#withScratch(async (scratch) => {
-      const copies = new CopyStore(scratch, this.#options.clock, this.#options.random)
-      const scope = new Scope(signal)
-      try {
-        await this.#copyHere(volume, copies, true, scope)
-        await hold(settings.maxPauseMs, () => this.#copyHere(volume, copies, false, scope))
-      } finally {
-        await scope.close()
-      }
-      await writeArchive(copies.filesOf(volume.id, 'incoming'), output, signal)
+    await this.#withScratch((scratch) =>
+      this.#localCopiesIn(scratch, false).during({ volumes: [{ source, hook }], maxPauseMs }, signal, (moment) =>
+        writeArchive(join(moment.directories[0]!, 'data'), output, signal),
+      ),
+    )
+  }
+
+  /** See `LocalCopies.during`. */
+  async atOneMoment<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
+    return (await this.#disk()).localCopies.during(request, signal, work)
+  }
+
+  async trimLocalCopies(keep: readonly string[]): Promise<void> {
+    await (await this.#disk()).localCopies.trim(keep)
+  }
+
+  /**
+   * Makes a complete copy from files that do not come from another node, unless the copy has them already.
+   * @param fill writes into an empty directory, and returns the folder in it that has the volume's files
+   */
+  fillCopy(
+    copy: FilledCopy,
+    signal: AbortSignal,
+    fill: (directory: string, signal: AbortSignal) => Promise<string>,
+  ): Promise<void> {
+    return this.#withCopies(copy.id, async (copies) => {
+      if (await copies.has(copy)) return
+      await this.#withScratch((scratch, disk) =>
+        withDiskReserve(disk.scratch, this.#options.clock, signal, async (sparing) =>
+          copies.adopt(copy, await fill(scratch, sparing)),
+        ),
+      )
     })
+  }
+
+  /** Calls `work` with an empty folder on the volumes' disk, and deletes it afterwards. */
+  withFolder<T>(work: (directory: string) => Promise<T>): Promise<T> {
+    return this.#withScratch(work)
+  }
+
+  /** The path of a lasting folder on the volumes' disk. */
+  async ownFolder(name: string): Promise<string> {
+    return join((await this.#disk()).scratch, '..', name)
   }
 
   /**
@@ -337,20 +370,35 @@ export class EngineVolumes implements NodeVolumes {
     return formatTime(this.#options.clock.wallMs())
   }
 
-  async #copyHere(volume: SourceVolume, copies: CopyStore, isLive: boolean, scope: Scope): Promise<void> {
-    const [near, far] = duplexPair()
-    const changesSince = (sinceMs: number): Promise<Changes> =>
-      new Promise((onChanges, reject) => {
-        scope.signal.throwIfAborted()
-        scope.spawn('send', async (signal) => {
-          await this.send({ kind: 'send', volume, sinceMs }, { bytes: far, onChanges }, signal).catch(reject)
-          far.end()
-        })
-      })
-    const sender: Sender = { bytes: near, changesSince, onProgress: () => {} }
-    scope.spawn('receive', (signal) => copies.receive({ kind: 'receive', volume, keep: 0, isLive }, sender, signal))
-    await scope.wait()
-    scope.signal.throwIfAborted()
+  #holdHere(
+    volumes: readonly SourceVolume[],
+    maxPauseMs: number,
+    whileHeld: (folders: readonly string[]) => Promise<unknown>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const read = (): Promise<unknown> => whileHeld(volumes.map(({ id }) => this.#held.get(id)!.files))
+    return this.hold({ kind: 'hold', volumes, maxPauseMs }, read, signal, false)
+  }
+
+  #localCopiesIn(root: string, hasReflinks: boolean): LocalCopies {
+    const source: LocalCopiesOptions['source'] = {
+      hook: (command, signal) => this.hook(command, signal),
+      send: (command, receiver, signal) => this.send(command, receiver, signal),
+      hold: (volumes, maxPauseMs, whileHeld, signal) => this.#holdHere(volumes, maxPauseMs, whileHeld, signal),
+      directoryOf: (volume) => this.#catalog.directoryOf(volume),
+    }
+    return new LocalCopies({ ...this.#options, root, hasReflinks, source })
+  }
+
+  /** Deletes local copies in the background, since that can take long. */
+  #trimLocalCopies(trim: (localCopies: LocalCopies) => Promise<void>): void {
+    this.#scope.spawn('trim', async () => {
+      await this.#opened
+        ?.then(({ localCopies }) => trim(localCopies))
+        .catch((error: unknown) =>
+          this.#options.log.warn({ err: errorMessage(error) }, 'could not delete a local copy'),
+        )
+    })
   }
 
   async #whileStill(
@@ -393,19 +441,30 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   #withCopies<T>(id: string, work: (copies: CopyStore) => Promise<T>): Promise<T> {
-    return this.#mutex.run(`copies/${id}`, async () => work((await this.#disk()).copies))
+    return this.#mutex
+      .run(`copies/${id}`, async () => work((await this.#disk()).copies))
+      .catch((error: unknown) => {
+        // A move or a restore matters more than a quick next backup, and is tried again.
+        if (errorCode(error) === 'VOLUME_DISK_FULL') this.#trimLocalCopies((localCopies) => localCopies.trim([]))
+        throw error
+      })
   }
 
   #disk(): Promise<Disk> {
-    this.#opened ??= openDisk(this.#options).catch((error: unknown) => {
-      this.#opened = undefined
-      throw error
-    })
+    this.#opened ??= openDisk(this.#options, (root, hasReflinks) => this.#localCopiesIn(root, hasReflinks)).catch(
+      (error: unknown) => {
+        this.#opened = undefined
+        throw error
+      },
+    )
     return this.#opened
   }
 }
 
-async function openDisk({ engine, clock, random }: EngineVolumesOptions): Promise<Disk> {
+async function openDisk(
+  { engine, clock, random }: EngineVolumesOptions,
+  localCopiesIn: (root: string, hasReflinks: boolean) => LocalCopies,
+): Promise<Disk> {
   const { DockerRootDir: root }: { DockerRootDir: string } = await engine.docker().info()
   const volumes = join(root, 'volumes')
   if (!existsSync(volumes)) throw new CodedError('CONFLICT', `swarmd cannot read the engine's directory ${volumes}`)
@@ -413,7 +472,14 @@ async function openDisk({ engine, clock, random }: EngineVolumesOptions): Promis
   await removeTree(scratch)
   await mkdir(scratch, { recursive: true, mode: 0o700 })
   const hasReflinks = (await stat(volumes)).dev === (await stat(scratch)).dev && (await canClone(scratch))
-  return { volumes, copies: new CopyStore(join(root, DIRECTORY, 'copies'), clock, random), scratch, hasReflinks }
+  const copies = new CopyStore(join(root, DIRECTORY, 'copies'), clock, random)
+  return {
+    volumes,
+    copies,
+    localCopies: localCopiesIn(join(root, DIRECTORY, 'backups'), hasReflinks),
+    scratch,
+    hasReflinks,
+  }
 }
 
 async function canClone(directory: string): Promise<boolean> {

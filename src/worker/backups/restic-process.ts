@@ -1,0 +1,154 @@
+// Runs restic once. It dies with swarmd, gives way to services, and is stopped if its store hangs or keeps failing.
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
+import { createInterface } from 'node:readline'
+import { finished, type Readable, type Writable } from 'node:stream'
+import { realClock } from '../../lib/time/awake-clock.ts'
+import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { isHopeless, type ResticEnd, reportedError } from './restic-failure.ts'
+
+export interface ResticRun {
+  readonly args: readonly string[]
+  readonly env: Readonly<Record<string, string>>
+  readonly cwd?: string | undefined
+  /** restic sees its end only if it is complete */
+  readonly input?: Readable | undefined
+  /** gets the standard output, and stays open; otherwise `onLine` gets it */
+  readonly output?: Writable | undefined
+  readonly onLine?: ((line: string) => void) | undefined
+  /** gets the bytes that restic has written so far, each second */
+  readonly onWritten?: ((bytes: number) => void) | undefined
+  /** Whether this line of restic's standard error shows that it has nothing useful left to do. It is then killed. */
+  readonly isOver?: ((line: string) => boolean) | undefined
+  /** how long restic may make no progress */
+  readonly patienceMs: number
+}
+
+/** Time to remove its lock after SIGINT. */
+const STOP_MS = 5_000
+const WATCH_EVERY_MS = 1_000
+/** Less than this is only restic's own status lines and timers. */
+const PROGRESS = { bytes: 64 * 1024, cpuTicks: 100 }
+const MAX_COMPLAINTS = 40
+const MAX_LINE_LENGTH = 1_000
+/** Go collects garbage harder near the limit, which is soft: the index of a large repository can exceed it. */
+const MEMORY = { GOMEMLIMIT: '256MiB' }
+
+/** Resolves when restic has ended, also with a failure. @throws the signal's reason, or the error of `input` or `onLine` */
+export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSignal): Promise<ResticEnd> {
+  signal.throwIfAborted()
+  const { input, output, onLine = () => {} } = run
+  // The end of swarmd closes the pipe. restic must then not go on, or it would store the truncated input as a snapshot.
+  const launcher = ['--pdeathsig', input ? 'KILL' : 'INT', 'nice', '-n', '10', 'ionice', '-t', '-c', '2', '-n', '7']
+  const env = { PATH: process.env.PATH, LC_ALL: 'C', TZ: 'UTC', ...MEMORY, ...run.env }
+  const child = spawn('setpriv', [...launcher, 'restic', ...run.args], { env, cwd: run.cwd, detached: true })
+  const ended = new AbortController()
+  const complaints: string[] = []
+  let stoppedFor: ResticEnd['stoppedFor']
+  let thrown: { readonly error: unknown } | undefined
+  const stop = (): void => void interrupt(child, clock, ended.signal)
+  const fail = (error: unknown): void => {
+    thrown ??= { error }
+    stop()
+  }
+  const giveUp = (why: ResticEnd['stoppedFor']): void => {
+    stoppedFor ??= why
+    stop()
+  }
+  const complain = (line: string): void => {
+    if (stoppedFor) return // the rest only tells of the interruption
+    if (complaints.push((reportedError(line) ?? line).slice(0, MAX_LINE_LENGTH)) > MAX_COMPLAINTS)
+      complaints.splice(1, 1)
+    if (run.isOver?.(line)) child.kill('SIGKILL')
+    else if (isHopeless(line, run.patienceMs)) giveUp('retries')
+    else if (run.args[0] === 'backup' && reportedError(line) !== undefined) giveUp('unreadable')
+  }
+  for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure
+  createInterface({ input: child.stderr }).on('line', complain)
+  if (output) child.stdout.pipe(output, { end: false })
+  else
+    createInterface({ input: child.stdout }).on('line', (line) => {
+      try {
+        onLine(line)
+      } catch (error) {
+        fail(error)
+      }
+    })
+  if (input) {
+    input.pipe(child.stdin)
+    finished(input, { writable: false }, (error) => error && fail(error))
+  } else child.stdin.end()
+  signal.addEventListener('abort', stop, { signal: ended.signal })
+  const isWaitingForUs = (): boolean =>
+    output?.writableNeedDrain === true ||
+    (input !== undefined && !input.readableEnded && !child.stdin.writableNeedDrain)
+  void untilStalled(child, isWaitingForUs, run, clock, ended.signal).then((is) => is && giveUp('silence'))
+  const code = await new Promise<number | null>((resolve, reject) =>
+    child.once('error', reject).once('close', resolve),
+  ).finally(() => ended.abort())
+  signal.throwIfAborted()
+  if (thrown) throw thrown.error
+  return { code, complaints, stoppedFor }
+}
+
+async function interrupt(child: ChildProcessWithoutNullStreams, clock: Clock, ended: AbortSignal): Promise<void> {
+  if (child.killed || ended.aborted) return
+  child.kill('SIGINT')
+  child.stdout.unpipe().resume()
+  await sleep(realClock(clock), STOP_MS, ended)
+  if (ended.aborted || child.pid === undefined) return
+  try {
+    process.kill(-child.pid, 'SIGKILL')
+  } catch {
+    // It has just ended.
+  }
+  // ssh has a process group of its own, and may keep these open.
+  for (const stream of child.stdio) stream?.destroy()
+}
+
+/** Resolves with true if the process has neither moved data nor computed for `patienceMs`, and with false when it has ended. */
+async function untilStalled(
+  { pid }: ChildProcessWithoutNullStreams,
+  isWaitingForUs: () => boolean,
+  { patienceMs, onWritten }: ResticRun,
+  clock: Clock,
+  ended: AbortSignal,
+): Promise<boolean> {
+  let last = { bytes: 0, cpuTicks: 0 }
+  // Counting the looks instead of reading a clock leaves out the time in which the whole machine stood still.
+  for (let idleMs = 0; idleMs < patienceMs; idleMs += WATCH_EVERY_MS) {
+    await sleep(realClock(clock), WATCH_EVERY_MS, ended)
+    if (ended.aborted) return false
+    const now = await workOf(pid)
+    if (now) onWritten?.(now.writtenBytes)
+    if (
+      !now ||
+      isWaitingForUs() ||
+      now.bytes - last.bytes >= PROGRESS.bytes ||
+      now.cpuTicks - last.cpuTicks >= PROGRESS.cpuTicks
+    ) {
+      last = now ?? last
+      idleMs = -WATCH_EVERY_MS
+    }
+  }
+  return true
+}
+
+interface Work {
+  /** read and written */
+  readonly bytes: number
+  readonly writtenBytes: number
+  readonly cpuTicks: number
+}
+
+/** What a process has done so far; undefined if it has ended. */
+async function workOf(pid: number | undefined): Promise<Work | undefined> {
+  const [io = '', stat = ''] = await Promise.all(
+    ['io', 'stat'].map((name) => readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '')),
+  )
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  if (stat === '') return undefined
+  const [readBytes = 0, writtenBytes = 0] = [...io.matchAll(/^[rw]char: (\d+)/gm)].map(([, count]) => Number(count))
+  return { bytes: readBytes + writtenBytes, writtenBytes, cpuTicks: Number(fields[11]) + Number(fields[12]) }
+}

@@ -1,0 +1,381 @@
+// restic's commands on a repository. It needs no engine and no cluster. Each start of restic derives a key, which takes half a second, so
+// the usual commands start it once.
+
+import { existsSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { type Readable, Writable } from 'node:stream'
+import type { BackupCommandOf, OpenedRepository } from '../../api/backups/commands.ts'
+import { type KnownRepository, parseAccess, type RepositoryAccess } from '../../api/backups/repository-access.ts'
+import { repositoryError } from '../../api/backups/repository-errors.ts'
+import { FORMAT_TAG, type ListedSnapshot, SNAPSHOT_ID } from '../../api/backups/snapshot-tags.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import type { Random } from '../../lib/random.ts'
+import { type Clock, formatTime } from '../../lib/time/clock.ts'
+import { namesIn, removeTree } from '../volumes/directories.ts'
+import { type ResticAccess, withAccess } from './restic-access.ts'
+import { causeIn, keepsLock, type ResticEnd, repositoryFailure, resticFailure } from './restic-failure.ts'
+import { type ResticRun, runRestic } from './restic-process.ts'
+import { ResticVersion } from './restic-version.ts'
+
+export interface ResticRepositoryOptions {
+  /** a folder in memory, for files with secrets */
+  readonly runDirectory: string
+  /** the folder for restic's cache of encrypted metadata; undefined: no cache */
+  readonly cacheDirectory?: () => Promise<string>
+  /** How long restic may make no progress while a user waits for an answer, and during a transfer. Default: 20 s and 2 minutes. */
+  readonly patience?: { readonly answerMs: number; readonly transferMs: number }
+  readonly clock: Clock
+  readonly random: Random
+}
+
+export interface NewSnapshot {
+  readonly host: string
+  readonly tags: readonly string[]
+  readonly timeMs: number
+  /** files and folders in a directory, or the content of one file */
+  readonly source:
+    | { readonly directory: string; readonly names: readonly string[] }
+    | { readonly input: Readable; readonly name: string }
+}
+
+export interface Saved {
+  readonly snapshotId: string
+  readonly sizeBytes: number
+  readonly addedBytes: number
+}
+
+type Call = Omit<ResticRun, 'env' | 'patienceMs'> & { readonly isQuick?: boolean }
+
+interface Summary {
+  readonly snapshot_id: string
+  readonly total_bytes_processed: number
+  readonly data_added: number
+}
+
+const PATIENCE = { answerMs: 20_000, transferMs: 120_000 }
+const MAX_OUTPUT_BYTES = 128 * 1024 * 1024
+const MAX_FORGOTTEN = 10_000
+/** restic's limit for `--read-data-subset` */
+const MAX_PARTS = 256
+const FIRST_SPARSE_VERSION = '0.15.0'
+
+export class ResticRepository {
+  readonly #options: ResticRepositoryOptions
+  readonly #version = new ResticVersion()
+
+  constructor(options: ResticRepositoryOptions) {
+    this.#options = options
+  }
+
+  problem(): Promise<string> {
+    return this.#version.require().then(() => '', errorMessage)
+  }
+
+  async open(command: BackupCommandOf<'open-repository'>, signal: AbortSignal): Promise<OpenedRepository> {
+    const { creates, addedPassword } = command
+    const access = parseAccess(command.access)
+    if (creates || addedPassword !== undefined) requireWritable(access)
+    return withAccess(access, this.#options, async (given) => {
+      const call = (one: Call) => this.#call(access, given, one, signal)
+      let isNew = false
+      const id = await this.#idOf(access, given, signal).catch(async (error: unknown) => {
+        if (!creates || errorCode(error) !== 'REPOSITORY_MISSING') throw error
+        await call({ args: ['init'] })
+        isNew = true
+        return this.#idOf(access, given, signal)
+      })
+      const opened = { id, isNew, sshHostKeys: await given.sshHostKeys() }
+      if (addedPassword === undefined) return opened
+      const owner = ['--user', 'swarmd', '--host', 'nodes']
+      await call({ args: ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)] })
+      const asNode = { ...given, env: { ...given.env, RESTIC_PASSWORD: addedPassword } }
+      const keys = await this.#output(access, asNode, ['key', 'list', '--json'], signal)
+      const listed = jsonIn(keys, '[') as readonly { readonly current: boolean; readonly id: string }[]
+      return { ...opened, keyId: listed.find(({ current }) => current)?.id }
+    })
+  }
+
+  probe({ repository }: BackupCommandOf<'probe-repository'>, signal: AbortSignal): Promise<void> {
+    return this.#with(repository, signal, (given) => this.#requireSame(repository, given, signal))
+  }
+
+  list({ repository }: BackupCommandOf<'list-snapshots'>, signal: AbortSignal): Promise<readonly ListedSnapshot[]> {
+    return this.#with(repository, signal, (given) => this.#snapshots(repository, given, ['--tag', FORMAT_TAG], signal))
+  }
+
+  /** Succeeds only for a complete snapshot. */
+  async save(repository: KnownRepository, snapshot: NewSnapshot, signal: AbortSignal): Promise<Saved> {
+    requireWritable(repository)
+    const { host, tags, timeMs, source } = snapshot
+    const time = formatTime(timeMs).slice(0, 23).replace('T', ' ')
+    const flags = [
+      'backup',
+      '--json',
+      '--quiet',
+      `--host=${host}`,
+      `--time=${time}`,
+      ...tags.map((tag) => `--tag=${tag}`),
+    ]
+    const what =
+      'input' in source
+        ? { args: [...flags, '--stdin', `--stdin-filename=${source.name}`], input: source.input }
+        : { args: [...flags, '--', ...source.names], cwd: source.directory }
+    return this.#with(repository, signal, async (given) => {
+      let summary: Summary | undefined
+      const onLine = (line: string): void => {
+        if (line.startsWith('{"message_type":"summary"')) summary = JSON.parse(line) as Summary
+      }
+      // restic 0.14 would try for a minute to remove its lock from a store that keeps locks.
+      const end = await this.#run(given, { ...what, onLine, isOver: (line) => !!summary && keepsLock(line) }, signal)
+      const isWhole = end.code !== 3 && end.stoppedFor !== 'unreadable'
+      if (summary?.snapshot_id && isWhole) {
+        const snapshotId = await this.#wholeId(repository, given, summary.snapshot_id, signal)
+        return { snapshotId, sizeBytes: summary.total_bytes_processed, addedBytes: summary.data_added }
+      }
+      // restic is stopped at the first file that it cannot read, but may have been faster.
+      if (summary?.snapshot_id) await this.#forget(repository, given, [summary.snapshot_id], signal).catch(() => {})
+      throw await this.#failure(end, repository)
+    })
+  }
+
+  /** Leaves `output` open. */
+  async fetchFile(command: BackupCommandOf<'fetch-file'>, output: Writable, signal: AbortSignal): Promise<void> {
+    const { repository, snapshotId, name } = command
+    const args = ['dump', '--no-lock', '--', ...requireIds([snapshotId]), `/${name}`]
+    await this.#with(repository, signal, (given) => this.#call(repository, given, { args, output }, signal))
+  }
+
+  /** Writes a snapshot's files into `target`, and returns whether restic has left holes for their zeros. */
+  async restore(
+    { repository, snapshotId }: Pick<BackupCommandOf<'download-volume'>, 'repository' | 'snapshotId'>,
+    target: string,
+    onWritten: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const isSparse = compareNatural(await this.#version.require(), FIRST_SPARSE_VERSION) >= 0
+    const args = [
+      'restore',
+      '--no-lock',
+      `--target=${target}`,
+      ...(isSparse ? ['--sparse'] : []),
+      ...requireIds([snapshotId]),
+    ]
+    await this.#with(repository, signal, (given) => this.#call(repository, given, { args, onWritten }, signal))
+    return isSparse
+  }
+
+  async forget({ repository, ids }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
+    requireWritable(repository)
+    if (ids.length > MAX_FORGOTTEN)
+      throw new CodedError('MALFORMED', `one command forgets at most ${MAX_FORGOTTEN} snapshots`)
+    if (requireIds(ids).length > 0)
+      await this.#with(repository, signal, (given) => this.#forget(repository, given, ids, signal))
+  }
+
+  async prune({ repository }: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void> {
+    requireWritable(repository)
+    await this.#with(repository, signal, (given) => this.#delete(repository, given, ['prune'], signal))
+  }
+
+  async check({ repository, part, parts }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
+    if (![part, parts].every(Number.isInteger) || part < 1 || part > parts || parts > MAX_PARTS)
+      throw new CodedError('MALFORMED', `a check reads one of at most ${MAX_PARTS} parts`)
+    const args = ['check', '--no-lock', `--read-data-subset=${part}/${parts}`]
+    await this.#with(repository, signal, (given) => this.#call(repository, given, { args }, signal))
+  }
+
+  locks({ repository }: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]> {
+    return this.#with(repository, signal, (given) => this.#ids(repository, given, 'locks', signal))
+  }
+
+  async unlock({ repository, all }: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void> {
+    requireWritable(repository)
+    await this.#with(repository, signal, async (given) => {
+      if (all) return this.#removing(repository, given, ['unlock', '--remove-all'], signal)
+      // restic also removes the locks that seem old, which would hit live ones if a clock is wrong.
+      const ids = await this.#ids(repository, given, 'locks', signal)
+      for (const id of ids) {
+        const lock = await this.#output(repository, given, ['cat', 'lock', id], signal)
+        const { hostname: host, pid } = jsonIn(lock, '{') as { readonly hostname: string; readonly pid: number }
+        if (host !== hostname() || existsSync(`/proc/${Number(pid)}`)) return
+      }
+      if (ids.length > 0) await this.#removing(repository, given, ['unlock'], signal)
+    })
+  }
+
+  async #forget(
+    repository: KnownRepository,
+    given: ResticAccess,
+    ids: readonly string[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    await this.#delete(repository, given, ['forget', '--', ...ids], signal)
+    // restic ends with 0 even if it has removed nothing.
+    const left = await this.#ids(repository, given, 'snapshots', signal)
+    const gone = new Set(ids)
+    if (left.some((id) => gone.has(id))) throw repositoryFailure('REPOSITORY_APPEND_ONLY', repository)
+  }
+
+  /** Runs a command that takes an exclusive lock. If the store kept that lock, no backup would work again, so a shared one goes first. */
+  async #delete(
+    access: RepositoryAccess,
+    given: ResticAccess,
+    args: readonly string[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    await this.#removing(access, given, ['cat', 'config'], signal)
+    await this.#removing(access, given, args, signal)
+  }
+
+  /** Runs a command, and fails if the store has refused to remove a file. */
+  async #removing(
+    access: RepositoryAccess,
+    given: ResticAccess,
+    args: readonly string[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const end = await this.#run(given, { args, isOver: keepsLock }, signal)
+    if (end.code !== 0 || end.stoppedFor || causeIn(end.complaints)?.[0] === 'REPOSITORY_APPEND_ONLY')
+      throw await this.#failure(end, access)
+  }
+
+  /** restic 0.14 tells only the first digits of a new snapshot's id. Its cache has the rest, which saves another start. */
+  async #wholeId(repository: KnownRepository, given: ResticAccess, id: string, signal: AbortSignal): Promise<string> {
+    if (SNAPSHOT_ID.test(id)) return id
+    const cache = await this.#options.cacheDirectory?.()
+    const cached = cache ? await namesIn(join(cache, repository.id, 'snapshots', id.slice(0, 2))) : []
+    const matches = (ids: readonly string[]) => ids.filter((one) => SNAPSHOT_ID.test(one) && one.startsWith(id))
+    const [whole, other] = matches(
+      matches(cached).length > 0 ? cached : await this.#ids(repository, given, 'snapshots', signal),
+    )
+    if (whole === undefined || other !== undefined)
+      throw repositoryFailure('RESTIC_FAILED', repository, `no single snapshot ${id}`)
+    return whole
+  }
+
+  async #snapshots(
+    access: RepositoryAccess,
+    given: ResticAccess,
+    filter: readonly string[],
+    signal: AbortSignal,
+  ): Promise<readonly ListedSnapshot[]> {
+    const text = await this.#output(access, given, ['snapshots', '--json', ...filter], signal)
+    return (jsonIn(text, '[') as readonly ListedSnapshot[]).map(({ id, time, tags }) => ({ id, time, tags }))
+  }
+
+  async #ids(
+    access: RepositoryAccess,
+    given: ResticAccess,
+    kind: 'locks' | 'snapshots',
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    return (await this.#output(access, given, ['list', kind], signal))
+      .split('\n')
+      .filter((line) => SNAPSHOT_ID.test(line))
+  }
+
+  async #idOf(access: RepositoryAccess, given: ResticAccess, signal: AbortSignal): Promise<string> {
+    return (jsonIn(await this.#output(access, given, ['cat', 'config'], signal), '{') as { readonly id: string }).id
+  }
+
+  async #requireSame(repository: KnownRepository, given: ResticAccess, signal: AbortSignal): Promise<void> {
+    if ((await this.#idOf(repository, given, signal)) !== repository.id)
+      throw repositoryFailure('REPOSITORY_OTHER', repository)
+  }
+
+  async #with<T>(
+    repository: KnownRepository,
+    signal: AbortSignal,
+    work: (given: ResticAccess) => Promise<T>,
+  ): Promise<T> {
+    const { keyId } = repository
+    return withAccess(parseAccess(repository), this.#options, async (given) => {
+      if (keyId === undefined) await this.#requireSame(repository, given, signal)
+      return work(keyId === undefined ? given : { ...given, env: { ...given.env, RESTIC_KEY_HINT: keyId } })
+    }).catch((error: unknown) => {
+      throw keyId !== undefined && errorCode(error) === 'REPOSITORY_PASSWORD'
+        ? repositoryFailure('REPOSITORY_OTHER', repository)
+        : error
+    })
+  }
+
+  /** The output of a command that only reads. */
+  async #output(
+    access: RepositoryAccess,
+    given: ResticAccess,
+    args: readonly string[],
+    signal: AbortSignal,
+  ): Promise<string> {
+    const chunks: Buffer[] = []
+    let sizeBytes = 0
+    const tooLong = new AbortController()
+    const output = new Writable({
+      write: (chunk: Buffer, _encoding, done) => {
+        sizeBytes += chunk.length
+        if (sizeBytes <= MAX_OUTPUT_BYTES) chunks.push(chunk)
+        else
+          tooLong.abort(
+            repositoryError('RESTIC_FAILED', 'the list of snapshots exceeds 128 MiB: remove some with "restic forget"'),
+          )
+        done()
+      },
+    })
+    const call = { args: [...args, '--no-lock'], output, isQuick: true }
+    const end = await this.#call(access, given, call, AbortSignal.any([signal, tooLong.signal]))
+    // restic leaves out the snapshots that it cannot load, and ends with 0. That is right only for a damaged or removed one.
+    const skipped = end.complaints.filter((line) => /^(could not load|Ignoring)/.test(line))
+    const isGone = (line: string): boolean => /^(SNAPSHOT_MISSING|REPOSITORY_DAMAGED)$/.test(causeIn([line])?.[0] ?? '')
+    if (skipped.some((line) => line.startsWith('could not load snapshots') || !isGone(line)))
+      throw await this.#failure(end, access)
+    return Buffer.concat(chunks).toString()
+  }
+
+  async #call(access: RepositoryAccess, given: ResticAccess, call: Call, signal: AbortSignal): Promise<ResticEnd> {
+    const end = await this.#run(given, call, signal)
+    if (end.code !== 0 || end.stoppedFor) throw await this.#failure(end, access)
+    return end
+  }
+
+  async #run(given: ResticAccess, call: Call, signal: AbortSignal): Promise<ResticEnd> {
+    const { cacheDirectory, patience = PATIENCE, clock } = this.#options
+    await this.#version.require()
+    const cache = cacheDirectory ? [`--cache-dir=${await cacheDirectory()}`, '--cleanup-cache'] : ['--no-cache']
+    const [name = '', ...rest] = call.args
+    const patienceMs = call.isQuick ? patience.answerMs : patience.transferMs
+    return runRestic(
+      { ...call, args: [name, ...given.args, ...cache, ...rest], env: given.env, patienceMs },
+      clock,
+      signal,
+    )
+  }
+
+  async #failure(end: ResticEnd, access: RepositoryAccess): Promise<CodedError> {
+    const error = resticFailure(end, access)
+    const cache = await this.#options.cacheDirectory?.()
+    // A power cut can damage the cache, and restic 0.14 would then fail each time.
+    if (cache && ['REPOSITORY_DAMAGED', 'SNAPSHOT_INCOMPLETE', 'RESTIC_FAILED'].includes(error.code))
+      await removeTree(cache).catch(() => {}) // another restic may be filling it
+    return error
+  }
+}
+
+function requireWritable({ isReadOnly }: RepositoryAccess): void {
+  if (isReadOnly)
+    throw repositoryError(
+      'REPOSITORY_DENIED',
+      'this cluster is a rehearsal, and only reads the repository: use the original cluster',
+    )
+}
+
+function requireIds(ids: readonly string[]): readonly string[] {
+  if (!ids.every((id) => SNAPSHOT_ID.test(id))) throw new CodedError('MALFORMED', 'invalid id of a snapshot')
+  return ids
+}
+
+/** restic may print a remark about its cache before the JSON, and prints `null` for an empty list. */
+function jsonIn(text: string, first: '[' | '{'): unknown {
+  const start = `\n${text}`.indexOf(`\n${first}`)
+  return start < 0 && first === '[' ? [] : JSON.parse(text.slice(start))
+}

@@ -1,0 +1,243 @@
+// Reads volumes at one moment into copies on their own node, so that whoever then reads these copies cannot prolong a pause. A copy stays
+// for the next time: only changes are copied then, and its unchanged files keep their inodes, by which restic skips them. The leader does
+// not know these copies, and no volume is recovered from them.
+
+import { createHash } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { mkdir, rename, statfs } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import type { Changes, SourceVolume } from '../../api/volumes/commands.ts'
+import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { Scope, unlessAborted } from '../../lib/async/scope.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+import { duplexPair } from '../../lib/net/duplex-pair.ts'
+import type { Random } from '../../lib/random.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import { CopyStore } from './copy-store.ts'
+import { measureTree, namesIn, removeTree, reserveBytes } from './directories.ts'
+import { KeyedMutex } from './keyed-mutex.ts'
+import type { NodeVolumes, Sender } from './node-volumes.ts'
+
+export interface LocalCopiesOptions {
+  readonly root: string
+  readonly hasReflinks: boolean
+  readonly source: Pick<NodeVolumes, 'hook' | 'send'> & {
+    directoryOf(volume: RequiredVolume): Promise<string>
+    /** As the command `hold`, but leaves the lineages alone. `whileHeld` gets the folders with the unchanging files. */
+    hold(
+      volumes: readonly SourceVolume[],
+      maxPauseMs: number,
+      whileHeld: (folders: readonly string[]) => Promise<unknown>,
+      signal: AbortSignal,
+    ): Promise<number>
+  }
+  readonly clock: Clock
+  readonly random: Random
+}
+
+export interface MomentRequest {
+  readonly volumes: readonly { readonly source: RequiredVolume; readonly hook: string }[]
+  readonly maxPauseMs: number
+}
+
+export interface Moment {
+  /** for each volume, the directory whose folder `data` has its files */
+  readonly directories: readonly string[]
+  readonly pauseMs: number
+  /** the monotonic time of the moment */
+  readonly stillMs: number
+}
+
+/** As for copies on other nodes: after a long pass, much may have changed, so another one follows before the pause. */
+const LONG_PASS_MS = 5_000
+const MAX_LIVE_PASSES = 3
+/** Local copies go when less of the disk is free than this share, and than these bytes. */
+const SHORT = { share: 0.15, maxBytes: 20 * 1024 ** 3 }
+
+export class LocalCopies {
+  readonly #options: LocalCopiesOptions
+  readonly #store: CopyStore
+  readonly #mutex = new KeyedMutex()
+  /** the ids of the copies that are being written or read */
+  readonly #used = new Set<string>()
+
+  constructor(options: LocalCopiesOptions) {
+    this.#options = options
+    this.#store = new CopyStore(options.root, options.clock, options.random)
+  }
+
+  /** Runs the hooks, reads the volumes, and calls `work` after all containers have resumed. */
+  async during<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
+    // The ids differ from those of the records, so that a transfer to another node never takes this hold for its own.
+    const volumes = request.volumes.map(({ source }) => ({ ...source, id: idOf(source.name) }))
+    const ids = volumes.map(({ id }) => id)
+    try {
+      return await this.#mutex.run(ids, async () => {
+        for (const id of ids) this.#used.add(id)
+        try {
+          const moment = await this.#read(volumes, request, signal)
+          return await work({ ...moment, directories: ids.map((id) => dirname(this.#store.filesOf(id, 'incoming'))) })
+        } finally {
+          for (const id of ids) this.#used.delete(id)
+        }
+      })
+    } finally {
+      await this.trim()
+    }
+  }
+
+  /** Deletes the idle copies of volumes that are not in `keep`, and all of them if the disk is short. */
+  async trim(keep?: readonly string[]): Promise<void> {
+    const { root } = this.#options
+    const kept = keep && new Set(keep.map(idOf))
+    for (const id of await namesIn(root)) {
+      const { bavail, blocks, bsize } = await statfs(root)
+      const isShort = bavail * bsize < Math.min(blocks * bsize * SHORT.share, SHORT.maxBytes)
+      if (isShort || kept?.has(id) === false) await this.#drop(id)
+    }
+  }
+
+  drop(name: string): Promise<void> {
+    return this.#drop(idOf(name))
+  }
+
+  async #drop(id: string): Promise<void> {
+    if (!this.#used.has(id)) await this.#mutex.run(id, () => this.#remove(id))
+  }
+
+  /** Renames the copy first, so that a half-deleted one is never brought up to date. */
+  async #remove(id: string): Promise<void> {
+    const path = join(this.#options.root, id)
+    const discarded = join(path, 'discarded')
+    await removeTree(discarded)
+    if (existsSync(join(path, 'incoming'))) await rename(join(path, 'incoming'), discarded)
+    await removeTree(path)
+  }
+
+  async #read(
+    volumes: readonly SourceVolume[],
+    request: MomentRequest,
+    signal: AbortSignal,
+  ): Promise<Omit<Moment, 'directories'>> {
+    const { source, hasReflinks, clock } = this.#options
+    const { maxPauseMs } = request
+    const lack = await this.#makeRoom(volumes, signal)
+    if (lack && !hasReflinks) throw lack
+    for (const {
+      source: { name },
+      hook,
+    } of request.volumes)
+      if (hook) await source.hook({ kind: 'hook', name, command: hook }, signal)
+    if (lack) return this.#clone(volumes, maxPauseMs, signal)
+    try {
+      for (let pass = 0; pass < MAX_LIVE_PASSES; pass++) {
+        const startMs = clock.nowMs()
+        for (const volume of volumes) await this.#copy([volume], undefined, signal)
+        if (clock.nowMs() - startMs < LONG_PASS_MS) break
+      }
+      return await this.#copy(volumes, maxPauseMs, signal)
+    } catch (error) {
+      if (errorCode(error) === 'VOLUME_DISK_FULL') for (const { id } of volumes) await this.#remove(id)
+      throw error
+    }
+  }
+
+  /** Deletes other volumes' copies if the new ones need their room. Returns the error for copies that still do not fit. */
+  async #makeRoom(volumes: readonly SourceVolume[], signal: AbortSignal): Promise<CodedError | undefined> {
+    const { root, source } = this.#options
+    let neededBytes = 0
+    for (const volume of volumes) {
+      const directory = await source.directoryOf(volume)
+      if (!existsSync(join(root, volume.id, 'incoming/since')))
+        neededBytes += (await measureTree(directory, signal)).diskBytes
+    }
+    await mkdir(root, { recursive: true, mode: 0o700 })
+    const roomBytes = async (): Promise<number> => {
+      const space = await statfs(root)
+      return Math.max(0, space.bavail * space.bsize - reserveBytes(space))
+    }
+    for (const id of await namesIn(root)) if (neededBytes > (await roomBytes())) await this.#drop(id)
+    const leftBytes = await roomBytes()
+    if (neededBytes <= leftBytes) return undefined
+    const sizes = `needs ${bytesSize(neededBytes)} for a local copy, and ${root} has room for ${bytesSize(leftBytes)}`
+    return new CodedError('VOLUME_DISK_FULL', `the backup ${sizes}: free some space`)
+  }
+
+  /** Takes reflink clones, which need no room. Their inodes are new each time, so restic has to read all files. */
+  async #clone(
+    volumes: readonly SourceVolume[],
+    maxPauseMs: number,
+    signal: AbortSignal,
+  ): Promise<Omit<Moment, 'directories'>> {
+    const { source, clock } = this.#options
+    for (const { id } of volumes) await this.#remove(id)
+    let stillMs = 0
+    const keep = async (clones: readonly string[]): Promise<void> => {
+      stillMs = clock.nowMs()
+      for (const [at, { id }] of volumes.entries()) {
+        const files = this.#store.filesOf(id, 'incoming')
+        await mkdir(dirname(files), { recursive: true, mode: 0o700 })
+        await rename(clones[at]!, files)
+      }
+    }
+    // Without a pause, `hold` would give the volumes' own folders.
+    const pauseMs = await source.hold(volumes, Math.max(1, maxPauseMs), keep, signal)
+    return { pauseMs, stillMs }
+  }
+
+  /**
+   * One pass. To keep the pause short, the receivers prepare before it, and verify and sync after it.
+   * @param maxPauseMs undefined: the containers keep running
+   */
+  async #copy(
+    volumes: readonly SourceVolume[],
+    maxPauseMs: number | undefined,
+    signal: AbortSignal,
+  ): Promise<Omit<Moment, 'directories'>> {
+    const { source, clock } = this.#options
+    const isLive = maxPauseMs === undefined
+    const scope = new Scope(signal)
+    const moment = { pauseMs: 0, stillMs: 0 }
+    const preparing = volumes.map((volume) => this.#receive(volume, isLive, scope))
+    scope.spawn('send', async (running) => {
+      const senders = await unlessAborted(Promise.all(preparing), running)
+      if (!senders) return
+      const send = (): Promise<unknown> => {
+        moment.stillMs = clock.nowMs()
+        return Promise.all(senders.map((one) => one()))
+      }
+      if (isLive) await send()
+      else moment.pauseMs = await source.hold(volumes, maxPauseMs, send, running)
+    })
+    await scope.wait().finally(() => scope.close())
+    signal.throwIfAborted()
+    return moment
+  }
+
+  /** Starts a receiver. When it is ready, this resolves with the function that sends it the volume. */
+  #receive(volume: SourceVolume, isLive: boolean, scope: Scope): Promise<() => Promise<void>> {
+    const { signal } = scope
+    const [near, far] = duplexPair()
+    const send = (sinceMs: number, onChanges: (changes: Changes) => void): Promise<void> =>
+      this.#options.source
+        .send({ kind: 'send', volume, sinceMs }, { bytes: far, onChanges }, signal)
+        .finally(() => far.end())
+    return new Promise((onReady) => {
+      const changesSince = async (sinceMs: number): Promise<Changes> => {
+        const sent = new Promise<Changes>((onChanges) => onReady(() => send(sinceMs, onChanges)))
+        const changes = await unlessAborted(sent, signal)
+        if (!changes) throw signal.reason
+        return changes
+      }
+      const sender: Sender = { bytes: near, changesSince, onProgress: () => {} }
+      scope.spawn('receive', () =>
+        this.#store.receive({ kind: 'receive', volume, keep: 0, isLive, pauses: !isLive }, sender, signal),
+      )
+    })
+  }
+}
+
+function idOf(name: string): string {
+  return createHash('sha256').update(name).digest('hex').slice(0, 20)
+}
