@@ -224,6 +224,8 @@ export interface Service extends Base {
   readonly preStartOf?: StepJob
   /** Set if the service is the job of a one-off command. Such a job is not part of its stack's releases either. */
   readonly oneOff?: OneOff
+  /** Why `backup recover` keeps the service's tasks from starting, as text for users. `service update --force` ends the hold. */
+  readonly hold?: string | undefined
 }
 
 export interface JobStatus {

@@ -17,7 +17,7 @@ import { rewriteArchive } from './api/cluster/images/image-archive.ts'
 import { type ImageContents, listedContents, listingText } from './api/cluster/images/image-contents.ts'
 import { copyImage, type ImageSource, imageSource, savedName } from './api/cluster/images/image-copy.ts'
 import { canRun } from './api/cluster/images/image-platform.ts'
-import { type EngineImage, engineImage, loadImage, saveImage } from './api/engine/image-store.ts'
+import { type EngineImage, engineImage, findImages, loadImage, saveImage } from './api/engine/image-store.ts'
 import { nodeEngine } from './api/engine/node-engine.ts'
 import type { Engine } from './engine/engine.ts'
 import { asText } from './engine/engine-json.ts'
@@ -107,6 +107,8 @@ export function imageCommands(engine: Engine): NodeImages {
     const rewritten = (archive: Readable, { added, ...plan }: PlanJson): Readable =>
       rewriteArchive(addAbortSignal(signal, archive), { ...plan, added: new Map(added) })
     switch (command.kind) {
+      case 'find-images':
+        return findImages(engine, command.names)
       case 'list-image':
         return listingText(addAbortSignal(signal, await saveImage(engine, command.name)))
       case 'send-image':

@@ -11,6 +11,10 @@ export interface Recovery {
   readonly writer: string
   /** the clusters that this one descends from; their snapshots up to `untilMs` are its history too */
   readonly ancestors: readonly { readonly writer: string; readonly untilMs: number }[]
+  /** The stored images, and the stacks or ids of the services that used each. Nodes may get such an image from a manager. */
+  readonly images: readonly { readonly name: string; readonly owners: readonly string[] }[]
+  /** for users: what the recovery could not bring back, and what to do */
+  readonly notices: readonly string[]
 }
 
 /** An image in the repository. The list of them is part of the encrypted state, so a worker cannot put another image in its place. */

@@ -11,6 +11,9 @@ export interface StateKeys {
   readonly sealedIdentity: string
 }
 
+/** The files of a state's snapshot: the encrypted backup archive, and `sealedIdentity`. */
+export const STATE_FILE = 'state.age'
+export const IDENTITY_FILE = 'identity.age'
 export const MAX_SEALED_IDENTITY_BYTES = 2048
 const SEALED = /^-----BEGIN AGE ENCRYPTED FILE-----\n[A-Za-z0-9+/=\n]+-----END AGE ENCRYPTED FILE-----\n$/
 const IDENTITY = /^AGE-SECRET-KEY-1[02-9AC-HJ-NP-Z]{58}$/

@@ -10,7 +10,17 @@ export interface PlanJson {
   readonly added: readonly (readonly [path: string, text: string])[]
 }
 
+export interface FoundImage {
+  readonly name: string
+  readonly id: string
+  readonly fingerprint: string
+  /** Whether the image is known to come from a registry. containerd's image store does not tell. */
+  readonly isPulled: boolean
+}
+
 export type ImageCommand =
+  /** Answers with a FoundImage for each of the names that the engine has. */
+  | { readonly kind: 'find-images'; readonly names: readonly string[] }
   /** Answers with the listing of the image's archive, as JSON. */
   | { readonly kind: 'list-image'; readonly name: string }
   | { readonly kind: 'send-image'; readonly name: string; readonly plan: PlanJson; readonly link: string }

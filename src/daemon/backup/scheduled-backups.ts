@@ -8,8 +8,9 @@ import { makeFolderDurably, writeFileDurably } from '../../lib/files/durable-fil
 import { namesIn } from '../../lib/files/names-in.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../../lib/time/clock.ts'
+import { sealedBackup } from '../../manager/backups/sealed-backup.ts'
+import { isRehearsal } from '../../manager/store/is-rehearsal.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
-import { sealedBackup } from './sealed-backup.ts'
 
 export interface ScheduledBackupsOptions {
   readonly nodeId: string
@@ -80,7 +81,7 @@ export class ScheduledBackups {
     try {
       while (!signal.aborted) {
         woken = new AbortController()
-        const settings = backupSettings(view.cluster()?.spec)
+        const settings = isRehearsal(view) ? undefined : backupSettings(view.cluster()?.spec)
         this.#isWanted = settings !== undefined
         if (!settings) this.#tell('')
         const restMs = settings ? await this.#step(settings, signal) : LOOK_AGAIN_MS

@@ -5,6 +5,8 @@ import type { Repository } from '../../api/objects.ts'
 import type { Links } from '../links/links.ts'
 import type { NodeCommands } from '../links/node-commands.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
+import { imagesStep } from './images-step.ts'
+import { stateStep } from './state-step.ts'
 
 export interface StepContext extends Omit<LoopOptions, 'subscribe'> {
   readonly commands: NodeCommands
@@ -20,4 +22,4 @@ export interface StepContext extends Omit<LoopOptions, 'subscribe'> {
  */
 export type RunStep = (context: StepContext) => Promise<string>
 
-export const RUN_STEPS: { readonly [Name in StepName]?: RunStep } = {}
+export const RUN_STEPS: { readonly [Name in StepName]?: RunStep } = { images: imagesStep, state: stateStep }

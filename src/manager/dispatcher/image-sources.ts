@@ -1,5 +1,6 @@
 // Decides whether a node may get an image from other nodes, and from which.
 
+import { REPOSITORY_ID } from '../../api/backup/records.ts'
 import { powerfulLabel } from '../../api/container-labels.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { ImageRequest } from '../../api/dispatcher.ts'
@@ -57,7 +58,7 @@ export function imageSources(view: StoreView, nodeId: string, request: ImageRequ
   if (!target || !runner) return { kind: 'refused', reason: 'this node has no such task to start' }
   const image = imageOf(runner)
   const isBuilt = parseBuiltImage(image) !== undefined
-  const isByName = comesFromPeers(image, pullPolicy(runner.serviceLabels))
+  const isByName = comesFromPeers(image, pullPolicy(runner.serviceLabels)) || isRecovered(view, runner)
   const isFromHolders = request.isRegistryDown === true && !isBuilt
   if (!isByName && !isFromHolders) return { kind: 'refused', reason: 'the image of this task comes from its registry' }
   const origins = [
@@ -78,6 +79,13 @@ export function explainedForOldWorker(task: Task, status: TaskStatus): TaskStatu
   if (!parseBuiltImage(image) || !status.error.includes('No such image')) return status
   const error = `No such image: ${image}: this node's swarmd is too old to get it from another node: upgrade it, or deploy again with --build`
   return { ...status, error }
+}
+
+/** Whether `backup recover` has loaded the image for this service or its stack. It may have been loaded by hand on the lost nodes. */
+function isRecovered(view: StoreView, runner: Runner): boolean {
+  const owner = runner.serviceLabels[STACK_LABEL] || runner.serviceId
+  const images = view.get('repository', REPOSITORY_ID)?.recovery?.images ?? []
+  return images.some(({ name, owners }) => name === imageOf(runner) && owners.includes(owner))
 }
 
 function runnerOn(view: StoreView, nodeId: string, task: Task, { isNext }: ImageRequest): Runner | undefined {

@@ -24,6 +24,7 @@ export interface Waiting {
 /** Returns what the service's tasks have to wait for; undefined if they may start. */
 export function waitsFor(view: StoreView, service: Service | undefined): Waiting | undefined {
   if (!service) return undefined
+  if (service.hold) return { text: `waiting for you: ${service.hold}`, wait: { For: 'volume' }, services: [] }
   const unmet = unmetDependencies(view, service)
   const missing = unmet.length > 0 ? unmet : missingOwner(view, service)
   if (missing.length === 0) return undefined

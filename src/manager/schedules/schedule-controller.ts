@@ -15,6 +15,7 @@ import { withSchedule } from '../cron/with-schedule.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { isFromTheFuture, startOfWatch } from '../loop/waits.ts'
+import { isRehearsal } from '../store/is-rehearsal.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob, openRun } from '../tasks/job-runs.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
@@ -121,6 +122,8 @@ function decided(view: StoreView, service: Service, schedule: Schedule | undefin
   const { nowMs } = times
   if (!schedule) return withRunEvaluated(view, switchedOff(service), times)
   if (!service.schedule) return withKey(view, withSchedule(view, service, service), schedule, nowMs)
+  if (isRehearsal(view) && service.schedule.pausedBy === undefined)
+    return withState(service, { pausedBy: 'the rehearsal' })
   const evaluated = withRunEvaluated(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), times)
   return settleDueTimes(evaluated, schedule, { nowMs, isBusy: hasWorkingTask(view, service) })
 }

@@ -187,5 +187,10 @@ export function updatedService(
     registryAuth: mayKeep ? nextLogin(current, spec, request.registryAuth || kept) : paddedLogin(request.registryAuth),
     previousRegistryAuth: current.registryAuth,
     ...plainVolumes(writer.rights, spec, current),
+    ...(current.hold && forcedUpdates(spec) > forcedUpdates(current.spec) && { hold: undefined }),
   }
+}
+
+function forcedUpdates({ TaskTemplate }: ServiceSpec): number {
+  return TaskTemplate?.ForceUpdate ?? 0
 }

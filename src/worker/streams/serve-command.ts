@@ -66,10 +66,13 @@ function apply(
 ): Promise<unknown> {
   if (command.kind === 'link') return known(links).keep(command, tunnel, signal)
   if (command.kind === 'fetch-image') return fetchImage(known(executor), command, signal)
-  if (command.kind === 'list-image' || command.kind === 'send-image' || command.kind === 'load-image')
-    return known(images)(command, bytes, signal)
+  if (isImageCommand(command)) return known(images)(command, bytes, signal)
   if (isBackupCommand(command)) return applyBackupCommand(known(backups), command, tunnel, signal)
   return applyVolumeCommand(known(volumes), command, tunnel, bytes, signal)
+}
+
+function isImageCommand(command: NodeCommand): command is ImageCommand {
+  return ['find-images', 'list-image', 'send-image', 'load-image'].includes(command.kind)
 }
 
 async function fetchImage(

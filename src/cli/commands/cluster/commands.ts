@@ -1,7 +1,5 @@
 // The commands of `swarmctl cluster`, which work on the cluster's machines over ssh.
 
 import type { Command } from '../../command.ts'
-import { clusterRemove } from './remove/command.ts'
-import { clusterAdd, clusterCreate } from './setup/commands.ts'
 
-export const clusterCommands: readonly Command[] = [clusterAdd, clusterCreate, clusterRemove]
+export const clusterCommands: readonly Command[] = []

@@ -39,7 +39,7 @@ import { importCommand } from './import/command.ts'
 const DEFAULT_AWAIT_NS = 10 * 60 * 1e9
 const AVAILABILITIES = ['active', 'pause', 'drain']
 
-const joinFlags: readonly Flag[] = [
+export const joinFlags: readonly Flag[] = [
   {
     name: 'advertise-addr',
     type: textType,
@@ -66,14 +66,14 @@ const joinFlags: readonly Flag[] = [
   },
 ]
 
-function availability(flags: Flags): string {
+export function availability(flags: Flags): string {
   if (!flags.changed('availability')) return ''
   const value = flags.text('availability').toLowerCase()
   if (AVAILABILITIES.includes(value)) return value
   throw new CliError(`invalid availability "${flags.text('availability')}", only active, pause and drain are supported`)
 }
 
-const listenAddress = (flags: Flags) => parseListenAddress(flags.maybe('listen-addr') ?? '0.0.0.0:2377')
+export const listenAddress = (flags: Flags) => parseListenAddress(flags.maybe('listen-addr') ?? '0.0.0.0:2377')
 
 async function init(context: Context, flags: Flags): Promise<void> {
   if (flags.changed('from-backup')) return restore(context, flags)
@@ -167,7 +167,7 @@ To tell a node that still runs where the manager is, run there:
   await printJoinCommands(context, client, nodeId, ['worker'])
 }
 
-async function printJoinCommands(
+export async function printJoinCommands(
   context: Context,
   client: ApiClient,
   nodeId: string,
@@ -194,7 +194,7 @@ async function unlockKey(client: ApiClient): Promise<string> {
   }
 }
 
-async function printUnlockKey(context: Context, client: ApiClient): Promise<void> {
+export async function printUnlockKey(context: Context, client: ApiClient): Promise<void> {
   const key = await unlockKey(client)
   if (key === '') return
   context.stdout.write(

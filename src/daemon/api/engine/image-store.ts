@@ -5,7 +5,8 @@ import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
+import type { FoundImage } from '../../../api/images/commands.ts'
+import { fingerprint, type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { responseTo } from '../../../lib/net/http-exchange.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
@@ -56,6 +57,20 @@ export function isSameImage(found: EngineImage, wanted: ImageContent, id: string
 async function hasContainerdStore(engine: Engine): Promise<boolean> {
   const { DriverStatus } = asObject(await engine.docker().info().catch(unlessRefused))
   return asList(DriverStatus).some((entry) => asText(asList(entry)[1]).startsWith('io.containerd.snapshotter'))
+}
+
+export async function findImages(engine: Engine, names: readonly string[]): Promise<readonly FoundImage[]> {
+  // The classic store records a digest only when it pulls or pushes an image. containerd's store has one for every image.
+  const knowsOrigin = !(await hasContainerdStore(engine))
+  const found: FoundImage[] = []
+  for (const name of names) {
+    const answer = await engine.docker().getImage(encodeURIComponent(name)).inspect().catch(unlessRefused)
+    if (!answer) continue
+    const image = asObject(answer)
+    const isPulled = knowsOrigin && asList(image.RepoDigests).length > 0
+    found.push({ name, id: asText(image.Id), fingerprint: fingerprint(inspectedContent(image)), isPulled })
+  }
+  return found
 }
 
 /** Error code: the engine has answered, but has not created an image from the archive. */

@@ -12,6 +12,7 @@ import { channelRequest } from '../../notify/channel-request.ts'
 import { testMessages } from '../../notify/message.ts'
 import { nextOutcome } from '../../notify/pace.ts'
 import type { Sender, SendResult } from '../../notify/sender.ts'
+import { isRehearsal } from '../../store/is-rehearsal.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
@@ -61,6 +62,7 @@ export async function testChannel(
   signal: AbortSignal,
 ): Promise<SendResult> {
   const channel = requireChannel(context.view, name)
+  if (isRehearsal(context.view)) throw refusal('this cluster is a rehearsal, which sends nothing: use the real cluster')
   let result: SendResult = { kind: 'delivered' }
   for (const message of testMessages(channel, context.clock.wallMs()))
     if (result.kind === 'delivered') result = await send(channelRequest(channel, message), signal)

@@ -35,8 +35,6 @@ export interface HostFacts {
   /** such as `2.36`; '' with another C library */
   readonly glibc: string
   readonly hasSystemd: boolean
-  /** the user of the login, if that is neither root nor in the group `docker`; otherwise '' */
-  readonly userWithoutAccess: string
   readonly packager: 'apt' | 'rpm' | 'none'
   /** the programs of swarmd's data plane that are not installed */
   readonly missingPrograms: readonly string[]
@@ -63,7 +61,6 @@ uname -m | each machine
 uname -n | each hostname
 each machine-id </etc/machine-id
 each boot-id </proc/sys/kernel/random/boot_id
-[ "\${SUDO_USER:-root}" = root ] || id -nG "$SUDO_USER" | tr ' ' '\\n' | grep -qx docker || echo user "$SUDO_USER"
 getconf GNU_LIBC_VERSION
 [ ! -d /run/systemd/system ] || echo systemd yes
 if has apt-get && has dpkg-deb; then echo packager apt; elif has rpm; then echo packager rpm; fi
@@ -118,7 +115,6 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
     system: one('system'),
     architecture: ARCHITECTURES[one('machine')] ?? one('machine'),
     glibc: one('glibc'),
-    userWithoutAccess: one('user'),
     hasSystemd: one('systemd') !== '',
     packager: packager === 'apt' || packager === 'rpm' ? packager : 'none',
     missingPrograms: all('missing'),

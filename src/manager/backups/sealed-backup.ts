@@ -4,7 +4,7 @@
 import { type BackupState, packBackup } from '../../api/backup/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import type { StoreView } from '../../manager/store/types.ts'
+import type { StoreView } from '../store/types.ts'
 
 /**
  * @param view the state to back up; later changes are not included

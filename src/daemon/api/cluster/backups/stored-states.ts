@@ -1,0 +1,158 @@
+// Finds and opens the state from which `backup recover` starts. Any node can write snapshots, so one counts only if the user's password
+// opens it, and if its content confirms its tags. Otherwise a worker could store an old state again and call it the newest.
+
+import { Writable } from 'node:stream'
+import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup/backup-archive.ts'
+import {
+  IDENTITY_FILE,
+  MAX_SEALED_IDENTITY_BYTES,
+  openStateIdentity,
+  STATE_FILE,
+} from '../../../../api/backup/state-keys.ts'
+import type { KnownRepository } from '../../../../api/backups/repository-access.ts'
+import type { Snapshot } from '../../../../api/backups/snapshot-tags.ts'
+import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { formatTime, parseTime } from '../../../../lib/time/clock.ts'
+import { lastStates, type StateSnapshot } from '../../../../manager/backups/last-states.ts'
+import { originOf, repositoryOf } from '../../../../manager/backups/repository.ts'
+import { Store } from '../../../../manager/store/store.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
+import type { NodeBackups } from '../../../../worker/backups/node-backups.ts'
+
+export interface StateSource {
+  readonly restic: Pick<NodeBackups, 'fetchFile'>
+  /** with the user's password */
+  readonly repository: KnownRepository
+  readonly warn: (text: string) => void
+  readonly signal: AbortSignal
+}
+
+export interface OpenedState {
+  readonly snapshot: StateSnapshot
+  readonly view: StoreView
+}
+
+/** Each attempt may cost a second, and a stolen worker can store any number of snapshots. */
+const MAX_ATTEMPTS = 50
+const MAX_NAMED = 10
+/** A snapshot's time is that of its state, plus the time that its node needed to receive it. */
+const MAX_DELAY_MS = 3_600_000
+/** These errors are about one snapshot. After any other, an earlier state must not be taken in its place. */
+const UNUSABLE: ReadonlySet<string> = new Set([
+  'AGE_FILE_CLOSED',
+  'AGE_FILE_DAMAGED',
+  'BACKUP_DAMAGED',
+  'SNAPSHOT_MISSING',
+  'REPOSITORY_DAMAGED',
+])
+
+/**
+ * Returns the newest usable state.
+ * @param wanted the latest time, and the writer; an empty writer stands for any
+ * @throws {CodedError} NOT_FOUND, CONFLICT if the user must choose a cluster, BACKUP_NEWER, the errors of restic
+ */
+export async function newestState(
+  source: StateSource,
+  listed: readonly Snapshot[],
+  wanted: { readonly untilMs: number; readonly writer: string },
+): Promise<OpenedState> {
+  const all = listed.filter((one) => one.kind === 'state')
+  const left = new Set(
+    all.filter(({ timeMs, writer }) => timeMs <= wanted.untilMs && [writer, ''].includes(wanted.writer)),
+  )
+  if (left.size === 0) throw noState(all, wanted.writer)
+  const confirmed = new Set<StateSnapshot>()
+  const identities = new Map<string, Promise<string>>()
+  let opened: OpenedState | undefined
+  for (let attempt = 0; attempt < MAX_ATTEMPTS && left.size > 0; attempt++) {
+    const last = lastStates([...left])
+    // Only the last state that was opened is kept, because each may be large.
+    const snapshot = last.find((one) => !confirmed.has(one)) ?? last[0]!
+    if (confirmed.has(snapshot) && last.length > 1) throw severalClusters(last)
+    if (opened?.snapshot === snapshot) return opened
+    try {
+      opened = { snapshot, view: await openState(source, snapshot, identities) }
+      confirmed.add(snapshot)
+    } catch (error) {
+      if (!UNUSABLE.has(errorCode(error) ?? '')) throw error
+      source.warn(
+        `skipped the state of ${timeOf(snapshot)} (snapshot ${snapshot.id.slice(0, 8)}): ${errorMessage(error)}`,
+      )
+      left.delete(snapshot)
+    }
+  }
+  throw new CodedError(
+    'NOT_FOUND',
+    `no usable state was found among the newest ${MAX_ATTEMPTS}: give the password that "backup init" got, or an earlier time with --at`,
+  )
+}
+
+async function openState(
+  source: StateSource,
+  snapshot: StateSnapshot,
+  identities: Map<string, Promise<string>>,
+): Promise<StoreView> {
+  const { openAgeFile } = await import('../../../../lib/crypto/age-file.ts')
+  const sealed = (await fetched(source, snapshot, IDENTITY_FILE, MAX_SEALED_IDENTITY_BYTES)).toString()
+  const identity = identities.get(sealed) ?? openStateIdentity(sealed, source.repository.password)
+  identities.set(sealed, identity)
+  const key = await identity
+  const backup = await readBackup(await openAgeFile(await fetched(source, snapshot, STATE_FILE, MAX_BACKUP_BYTES), key))
+  const store = new Store()
+  store.restore(backup.index, backup.objects)
+  const record = repositoryOf(store)
+  const origin = record?.run && originOf(store, record, record.run)
+  const isOwn = (['clusterId', 'writer', 'runId', 'number'] as const).every((key) => origin?.[key] === snapshot[key])
+  if (isOwn && Math.abs(snapshot.timeMs - parseTime(backup.manifest.createdAt)) <= MAX_DELAY_MS) return store
+  throw new CodedError('BACKUP_DAMAGED', 'its tags are those of another state')
+}
+
+async function fetched(
+  { restic, repository, signal }: StateSource,
+  { id }: StateSnapshot,
+  name: string,
+  maxBytes: number,
+): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  const full = new AbortController()
+  let sizeBytes = 0
+  const output = new Writable({
+    write(chunk: Buffer, _encoding, done): void {
+      sizeBytes += chunk.length
+      if (sizeBytes > maxBytes) full.abort()
+      else chunks.push(chunk)
+      done()
+    },
+  })
+  try {
+    const command = { kind: 'fetch-file', repository, snapshotId: id, name } as const
+    await restic.fetchFile(command, output, AbortSignal.any([signal, full.signal]))
+  } catch (error) {
+    if (!full.signal.aborted) throw error
+  }
+  if (full.signal.aborted) throw new CodedError('BACKUP_DAMAGED', `its file ${name} is too large`)
+  return Buffer.concat(chunks)
+}
+
+function noState(all: readonly StateSnapshot[], writer: string): CodedError {
+  const own = all.filter((one) => [one.writer, ''].includes(writer)).sort((a, b) => a.timeMs - b.timeMs)
+  const message = own[0]
+    ? `the repository has no state of that time: the oldest is of ${timeOf(own[0])}`
+    : all.length > 0
+      ? 'the repository has no state of that cluster: leave out --cluster to see which it has'
+      : 'the repository has no state of a cluster: check the address'
+  return new CodedError('NOT_FOUND', message)
+}
+
+function severalClusters(last: readonly StateSnapshot[]): CodedError {
+  const lines = last.slice(0, MAX_NAMED).map((state) => {
+    const origin = state.writer === state.clusterId ? '' : `, recovered from ${state.clusterId}`
+    return `\n    --cluster ${state.writer}    # last backup ${timeOf(state)}${origin}`
+  })
+  return new CodedError('CONFLICT', `several clusters have written to this repository. Choose one:${lines.join('')}`)
+}
+
+function timeOf({ timeMs }: StateSnapshot): string {
+  return toSecond(formatTime(timeMs))
+}

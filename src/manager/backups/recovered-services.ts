@@ -1,0 +1,100 @@
+// What `backup recover` makes of a service and its tasks: it starts as if it were new, unless that would repeat work, begin on an empty
+// folder, or let a rehearsal write to the original's storage.
+
+import { bindSources, overlaps } from '../../api/bind-sources.ts'
+import { storageOf, writtenMounts } from '../../api/data-mounts.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import type { MountSpec } from '../../api/spec.ts'
+import { labelledToStay, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import type { StoreView } from '../store/types.ts'
+import { followsBindData } from '../tasks/bind-data.ts'
+import { isMigration, withoutRun } from '../tasks/migrations.ts'
+import { slotOf } from '../tasks/mount-settings.ts'
+import { shouldRestart } from '../tasks/restart-policy.ts'
+import { isGlobal, isJob } from '../tasks/service-settings.ts'
+import { hasEnded, isLive, newest, slotsOf } from '../tasks/slots.ts'
+
+export interface RecoveredService {
+  /** the service and the tasks that it keeps; empty if it is dropped */
+  readonly objects: readonly (Service | Task)[]
+  readonly notices: readonly string[]
+}
+
+export function recoveredService(view: StoreView, service: Service, isRehearsal: boolean): RecoveredService {
+  const { id, spec, schedule, preStartOf, oneOff } = service
+  const tasks = view.tasksOfService(id)
+  const isUnfinished = tasks.some((task) => isLive(task) && !hasEnded(task))
+  if (preStartOf || oneOff)
+    return { objects: isUnfinished || tasks.length === 0 ? [] : [service, ...tasks], notices: [] }
+  if (isJob(spec) || schedule || isMigration(view, service)) {
+    const again = `\`swarmctl service update --force ${spec.Name}\` runs it again`
+    const notices = isUnfinished && !schedule ? [`${spec.Name} had not finished, and does not go on: ${again}.`] : []
+    return { objects: [withoutRun(service), ...tasks], notices }
+  }
+  const reason = holdReason(view, service, isRehearsal)
+  const hold = reason && `${reason}. Then run \`swarmctl service update --force ${spec.Name}\``
+  return {
+    objects: [hold ? { ...service, hold } : service, ...keptTasks(service, tasks)],
+    notices: hold
+      ? [`${spec.Name} will wait: ${hold}.`]
+      : [...folderNotices(view, service), ...looseNotices(view, service)],
+  }
+}
+
+/**
+ * A slot without tasks starts in the order of its dependencies, whatever its restart policy says. A slot that has finished keeps its tasks,
+ * and so does an unfinished update, whose tasks tell which slots have the old spec.
+ */
+function keptTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+  const state = service.updateStatus?.State
+  if (state !== undefined && state !== 'completed' && state !== 'rollback_completed') return tasks
+  return slotsOf(tasks, isGlobal(service.spec)).flatMap((slot) => {
+    const last = newest(slot.tasks)
+    return last?.status.state === 'complete' && !shouldRestart(service, last, slot.tasks) ? slot.tasks : []
+  })
+}
+
+function holdReason(view: StoreView, service: Service, isRehearsal: boolean): string | undefined {
+  const shared = isRehearsal ? service.spec.TaskTemplate?.ContainerSpec?.Mounts?.find(mayWriteToNetwork) : undefined
+  if (shared)
+    return `the original cluster may use the storage of its volume ${shared.Source ?? ''} too. Give it another volume`
+  if (!followsBindData(view, service)) return undefined
+  const paths = view
+    .volumesOfService(service.spec.Name ?? '')
+    .flatMap(({ spec }) => (spec.Name.startsWith('/') ? spec.Name : []))
+  const used = writtenFolders(service).filter((path) => paths.some((other) => overlaps(path, other)))
+  const isTemplate = bindSources(slotOf(service, 1)).some((source) => source.isTemplate)
+  const lost = [...new Set(isTemplate ? paths : used)]
+  return lost.length > 0
+    ? `its data in ${lost.join(', ')} is in no backup. Put it on a node, if you have it`
+    : undefined
+}
+
+/** For services that are not tied to their folders. Those with the label `stay` wait for them as for a volume. */
+function folderNotices(view: StoreView, service: Service): readonly string[] {
+  const { Name, Labels } = service.spec
+  const waits = !isGlobal(service.spec) && labelledToStay(true, {}, Labels, view.cluster()?.spec.Labels) === true
+  const paths = writtenFolders(service)
+  if (waits || paths.length === 0) return []
+  return [`${Name} writes to ${paths.join(', ')}, which is in no backup. It will start with what a node has there.`]
+}
+
+function looseNotices(view: StoreView, service: Service): readonly string[] {
+  const { Name, Labels } = service.spec
+  const loose = writtenMounts(service.spec, service.id).filter(
+    ({ labels }) => labelledToStay(false, labels, Labels, view.cluster()?.spec.Labels) === false,
+  )
+  if (loose.length === 0 || isGlobal(service.spec)) return []
+  const names = loose.map(({ name }) => name).join(', ')
+  return [`${Name} does not wait for ${names}, and may start without the data, because of ${VOLUMES_LABEL}=anywhere.`]
+}
+
+function writtenFolders(service: Service): readonly string[] {
+  return [...new Set(bindSources(slotOf(service, 1)).flatMap(({ path, holdsData }) => (holdsData ? path : [])))]
+}
+
+function mayWriteToNetwork({ Type = 'volume', ReadOnly, VolumeOptions }: MountSpec): boolean {
+  const driver = VolumeOptions?.DriverConfig
+  if (Type !== 'volume' || ReadOnly || /^(tmpfs|ramfs)$/i.test(driver?.Options?.type ?? '')) return false
+  return (driver?.Name || 'local') !== 'local' || storageOf(driver) === 'shared'
+}

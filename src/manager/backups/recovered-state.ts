@@ -1,0 +1,85 @@
+// `backup recover`: turns a stored state into that of a cluster whose machines are all gone. The result is then restored like any backup
+// (membership/restored-cluster.ts).
+
+import type { BackupState } from '../../api/backup/backup-archive.ts'
+import type { RepositoryRecord } from '../../api/backup/records.ts'
+import { isOwnSnapshot, type Recovery } from '../../api/backup/recovery.ts'
+import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
+import { allObjects } from '../../api/kinds/kinds.ts'
+import type { StoreObject } from '../../api/objects.ts'
+import type { Random } from '../../lib/random.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import type { StateSnapshot } from './last-states.ts'
+import { recoveredService } from './recovered-services.ts'
+import { recoveredVolume } from './recovered-volumes.ts'
+import { requireRepository } from './repository.ts'
+import { usedImages } from './used-images.ts'
+
+export interface RecoveryOptions {
+  readonly snapshot: StateSnapshot
+  /** all snapshots in the repository */
+  readonly listed: readonly Snapshot[]
+  /** how nodes reach the repository now, with their own password */
+  readonly access: RepositoryRecord['access']
+  readonly isRehearsal: boolean
+  readonly wallMs: number
+  readonly random: Random
+}
+
+/** The notices are stored with the repository's record, which each run rewrites. */
+const MAX_NOTICES = 100
+/** Kinds that are not taken over as they are. No node is, so the certificate of an old machine that returns is refused. */
+const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 'task', 'volume', 'repository'])
+
+/** @param view the stored state */
+export function recoveredState(view: StoreView, options: RecoveryOptions): BackupState {
+  const { snapshot, listed, access, isRehearsal, wallMs, random } = options
+  const repository = requireRepository(view)
+  const own = listed.filter(
+    (one) => one.clusterId === snapshot.clusterId && isOwnSnapshot(one, repository.recovery, snapshot.clusterId),
+  )
+  const snapshots = new Map(own.map((one) => [one.id, one]))
+  const volumes = view.list('volume').map((volume) => recoveredVolume(view, volume, { snapshots, wallMs, random }))
+  const services = view.list('service').map((service) => recoveredService(view, service, isRehearsal))
+  const notices = [...volumes, ...services].flatMap((one) => one.notices)
+  const more = notices.length > MAX_NOTICES ? [`${notices.length - MAX_NOTICES} more: see \`swarmctl status\`.`] : []
+  const uses = usedImages(view)
+  const untilMs = own.reduce(
+    (latest, one) => (one.writer === snapshot.writer ? Math.max(latest, one.timeMs) : latest),
+    0,
+  )
+  const recovery: Recovery = {
+    at: formatTime(wallMs),
+    stateTakenAt: formatTime(snapshot.timeMs),
+    isRehearsal,
+    writer: random.id(),
+    ancestors: [...(repository.recovery?.ancestors ?? []), { writer: snapshot.writer, untilMs }],
+    images: (repository.images ?? []).map(({ name }) => ({
+      name,
+      owners: [...new Set(uses.flatMap((use) => (use.name === name && use.owner) || []))],
+    })),
+    notices: [...notices.slice(0, MAX_NOTICES), ...more],
+  }
+  return {
+    index: view.index,
+    objects: [
+      ...allObjects(view)
+        .filter(({ kind }) => !REWRITTEN.has(kind))
+        // In a cluster that 0.1.0 has created, tasks would otherwise start at once, on empty volumes.
+        .map((object) => (object.kind === 'cluster' ? { ...object, volumesStay: true } : object)),
+      ...services.flatMap(({ objects }) => objects),
+      ...volumes.flatMap(({ volume }) => volume ?? []),
+      {
+        ...repository,
+        access,
+        // The state was stored in the middle of its run. The next one is due by the schedule, when the data is back.
+        run: undefined,
+        requestedRunId: undefined,
+        succeededAt: repository.run?.hasFailed ? repository.succeededAt : recovery.stateTakenAt,
+        servedUntilMs: wallMs,
+        recovery,
+      },
+    ],
+  }
+}

@@ -1,0 +1,106 @@
+// What `backup recover` makes of the volumes: each gets a restore of its last snapshot, or a notice that says what is missing.
+
+import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
+import type { Volume } from '../../api/objects.ts'
+import type { Random } from '../../lib/random.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { withRestore } from '../volumes/restores.ts'
+import { nodeName, toSecond } from '../volumes/volume-texts.ts'
+import { isKept, tasksMounting, usersOf } from '../volumes/volume-users.ts'
+import { coverageOf } from './coverage.ts'
+import { migratedSince } from './migrated-since.ts'
+import { backupOf } from './repository.ts'
+
+export interface RecoveredVolume {
+  /** undefined if the record is dropped */
+  readonly volume: Volume | undefined
+  readonly notices: readonly string[]
+}
+
+export interface VolumeSources {
+  /** the snapshots of the cluster's history, by id */
+  readonly snapshots: ReadonlyMap<string, Snapshot>
+  readonly wallMs: number
+  readonly random: Random
+}
+
+/** It takes only the snapshot that the state names, because any node can write others. */
+export function recoveredVolume(view: StoreView, stored: Volume, sources: VolumeSources): RecoveredVolume {
+  const { spec, nodeId, storage, presence } = stored
+  const volume = withoutOtherNodes(stored)
+  if (isKept(stored) || storage === 'shared') return { volume: undefined, notices: [] }
+  if (spec.Name.startsWith('/')) return { volume, notices: directoryNotices(view, stored) }
+  const coverage = coverageOf(view, stored)
+  const last = coverage.kind === 'due' ? backupOf(view, stored)?.stored : undefined
+  const wanted = last ?? stored.restore
+  const snapshot = wanted && sources.snapshots.get(wanted.snapshotId)
+  if (snapshot?.kind === 'volume') {
+    const restore = {
+      id: sources.random.id(),
+      snapshotId: snapshot.id,
+      takenAt: formatTime(snapshot.timeMs),
+      requestedAt: formatTime(sources.wallMs),
+      sizeBytes: snapshot.sizeBytes,
+    }
+    const migration = last && migratedSince(view, stored, last.index)
+    const what = `The snapshot of volume ${spec.Name} (${toSecond(restore.takenAt)})`
+    const notices = migration ? [`${what} may be older than the last migration of ${migration}: check the data.`] : []
+    return { volume: withRestore(volume, restore), notices: [...notices, ...newerNotices(snapshot, sources)] }
+  }
+  const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
+  if (presence === 'expected' && !hasRun && !wanted) return { volume: undefined, notices: [] }
+  const reason = wanted
+    ? 'its snapshot was removed from the repository'
+    : coverage.kind === 'uncovered'
+      ? coverage.reason
+      : coverage.kind === 'ignored' && presence === 'present'
+        ? 'it has opted out'
+        : 'no run has stored it'
+  return {
+    volume,
+    notices: [`Volume ${spec.Name} of ${nodeName(view, nodeId)} is not restored: ${reason}. ${remedy(view, stored)}`],
+  }
+}
+
+/** All nodes are lost, so no other one has a copy or newer data. */
+function withoutOtherNodes(volume: Volume): Volume {
+  const { lineage } = volume
+  return {
+    ...volume,
+    ...(lineage && { lineage: { ...lineage, holders: [] } }),
+    copies: [],
+    copyRequests: [],
+    leftBehind: [],
+    formerHolders: undefined,
+    move: undefined,
+    restore: undefined,
+    problem: undefined,
+  }
+}
+
+function newerNotices(snapshot: Snapshot & { kind: 'volume' }, { snapshots }: VolumeSources): readonly string[] {
+  const later = [...snapshots.values()].filter(({ number }) => number > snapshot.number)
+  // The user has chosen an earlier state, and so wants the data of that time.
+  if (later.some(({ kind }) => kind === 'state')) return []
+  if (!later.some((one) => one.kind === 'volume' && one.line === snapshot.line)) return []
+  const { name } = snapshot
+  return [
+    `Volume ${name} has a newer snapshot, from a run that stored no state: \`swarmctl backup restore ${name}\` takes it.`,
+  ]
+}
+
+function directoryNotices(view: StoreView, volume: Volume): readonly string[] {
+  if (usersOf(view, volume).length === 0) return []
+  const what = `The folder ${volume.spec.Name} of ${nodeName(view, volume.nodeId)}`
+  return [`${what} is in no backup. ${remedy(view, volume)}`]
+}
+
+function remedy(view: StoreView, volume: Volume): string {
+  const { nodeId, spec } = volume
+  const waiting = [...new Set(usersOf(view, volume).map(({ service }) => service.spec.Name))]
+  if (waiting.length > 0)
+    return `${waiting.join(', ')} will wait for it: \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` starts without the data.`
+  const others = [...new Set(tasksMounting(view, nodeId, [spec.Name]).map(({ serviceName }) => serviceName))]
+  return others.length > 0 ? `${others.join(', ')} will start without the data.` : 'No service uses it.'
+}

@@ -1,0 +1,35 @@
+// The step of a run that stores the cluster's state. It follows the volumes and images, so the state names their snapshots.
+
+import { IDENTITY_FILE, STATE_FILE } from '../../api/backup/state-keys.ts'
+import type { StateSubject } from '../../api/backups/snapshot-tags.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+import { BackupCommands } from '../links/backup-commands.ts'
+import { accessOf, backupOf, originOf } from './repository.ts'
+import { onRepositoryNode } from './repository-nodes.ts'
+import type { StepContext } from './run-steps.ts'
+import { sealedBackup } from './sealed-backup.ts'
+
+/** Stays below the limit for a snapshot's tags. Images come first, because nothing else keeps their snapshots. */
+const MAX_USES = 1_900
+
+export async function stateStep(context: StepContext): Promise<string> {
+  const { view, commands, repository, run, clock, signal } = context
+  const { keys, images = [] } = repository
+  const earlier = view
+    .list('volume')
+    .flatMap((volume) => backupOf(view, volume)?.stored ?? [])
+    .filter(({ runId }) => runId !== run.id)
+  const uses = new Set([...images, ...earlier].map(({ snapshotId }) => snapshotId.slice(0, 8)))
+  const subject: StateSubject = { kind: 'state', uses: [...uses].slice(0, MAX_USES) }
+  const fields = {
+    repository: accessOf(repository),
+    origin: originOf(view, repository, run),
+    nowMs: clock.wallMs(),
+    subject,
+    name: STATE_FILE,
+    beside: { [IDENTITY_FILE]: keys.sealedIdentity },
+  }
+  const sealed = await sealedBackup(view, keys.recipient, clock)
+  await onRepositoryNode(context, (nodeId) => new BackupCommands(commands, nodeId, signal).storeFiles(fields, sealed))
+  return bytesSize(sealed.length)
+}
