@@ -21,6 +21,16 @@ export interface RepositoryRecord {
   readonly run?: BackupRun | undefined
   /** when the last run without a failure ended; empty if there was none */
   readonly succeededAt: string
+  /** when `backup init` has chosen this repository */
+  readonly setAt?: string | undefined
+  /** when the last run ended that has stored the state */
+  readonly stateStoredAt?: string | undefined
+  /** What has failed, apart from volumes, in the last run that has ended. It lasts while the next one tries again. */
+  readonly failure?: RunFailure | undefined
+  /** the last check of the repository that came to a result */
+  readonly readBack?: ReadBack | undefined
+  /** Set from the removal of a snapshot until that of its data. */
+  readonly hasUnusedData?: true | undefined
   readonly images?: readonly StoredImage[] | undefined
   /** Set in a cluster that `backup recover` has made. */
   readonly recovery?: Recovery | undefined
@@ -57,6 +67,21 @@ export interface StepResult {
   readonly hasFailed: boolean
   /** for users: what the step did, or why it failed; empty if it had nothing to do */
   readonly message: string
+}
+
+export interface RunFailure {
+  readonly step: StepName | 'begin'
+  readonly message: string
+  readonly at: string
+}
+
+export interface ReadBack {
+  /** the part of the data that was read, counted from 1 */
+  readonly part: number
+  /** when the part was read, or its damage first found */
+  readonly at: string
+  /** what restic has found; undefined if all was whole */
+  readonly damage?: string | undefined
 }
 
 /** A volume's last results in one repository. */

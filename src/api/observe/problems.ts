@@ -58,9 +58,14 @@ export interface ProblemJson {
   readonly Since: string
 }
 
+/** Advice about something that is not wrong. It changes no exit code, and is no notification or metric. */
+export type HintJson = Pick<ProblemJson, 'Summary' | 'Advice' | 'Command'>
+
 export interface StatusJson {
   /** the problems that the caller may see: critical first, then oldest first */
   readonly Problems: readonly ProblemJson[]
+  /** absent if there is none */
+  readonly Hints?: readonly HintJson[]
   readonly Nodes: { readonly Ready: number; readonly Total: number }
   readonly Services: { readonly Whole: number; readonly Total: number }
   readonly Tasks: { readonly Running: number; readonly Desired: number }

@@ -1,11 +1,18 @@
 // The settings of backups to a repository.
 
+import { MAX_PERIODS, parseHistoryLength } from '../backups/history-length.ts'
 import { parseExpression } from '../cron/expression.ts'
 import { LEVELS } from '../feature-levels.ts'
-import { flag } from './formats.ts'
+import { flag, formatOf } from './formats.ts'
 import { rowMaker } from './setting.ts'
 
 const row = rowMaker({ scopes: ['cluster'], level: LEVELS.backups })
+
+const HISTORY = formatOf(
+  `hours=N, days=N, weeks=N or months=N, or several with commas; N is at most ${MAX_PERIODS}, and not 0 in all`,
+  ['days=14,weeks=8,months=12', 'hours=168,days=30,months=36'],
+  parseHistoryLength,
+)
 
 export const BACKUPS = {
   schedule: row({
@@ -17,6 +24,20 @@ export const BACKUPS = {
       parse: (text) => (text.trim() === 'never' ? ('never' as const) : parseExpression(text)),
     },
     byDefault: '@daily',
+  }),
+  history: row({
+    label: 'io.swarmctl.backups.history',
+    help: 'how many hours, days, weeks and months keep their last snapshot; all of the last 48 hours stay anyway',
+    format: HISTORY,
+    byDefault: 'days=14,weeks=8,months=12',
+  }),
+  volumeHistory: row({
+    label: 'io.swarmctl.backup.history',
+    scopes: ['volume'],
+    help: "a longer history of the volume's snapshots than the cluster has",
+    format: HISTORY,
+    unset: "the cluster's io.swarmctl.backups.history",
+    role: 'deployer',
   }),
   includesVolume: row({
     label: 'io.swarmctl.backup',

@@ -1,7 +1,13 @@
 // Carries out a run: first the volumes, then the steps. Each result goes into the store at once, so a new leader repeats only the work that
 // was under way. A part that fails is recorded, and the run goes on; next-run.ts then plans a retry.
 
-import { type BackupRun, STEP_NAMES, type StepName, type StepResult } from '../../api/backup/records.ts'
+import {
+  type BackupRun,
+  type RunFailure,
+  STEP_NAMES,
+  type StepName,
+  type StepResult,
+} from '../../api/backup/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { assert, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -15,6 +21,7 @@ import { listSnapshots } from './list-snapshots.ts'
 import { trimLocalCopies } from './local-copies.ts'
 import { changeRepository, requireRepository } from './repository.ts'
 import { RUN_STEPS, type StepContext } from './run-steps.ts'
+import { removeStaleLocks } from './stale-locks.ts'
 import { failVolumes, storeVolumes } from './store-volumes.ts'
 import { type VolumeTurn, volumeTurn } from './volume-turn.ts'
 
@@ -95,6 +102,7 @@ export class Run {
     let number: number
     try {
       number = ((await listSnapshots(context, context.repository)).at(-1)?.number ?? 0) + 1
+      await removeStaleLocks(context)
     } catch (error) {
       if (!(await this.#isRepeated('begin', error))) await this.#end(errorMessage(error))
       return
@@ -113,6 +121,8 @@ export class Run {
       return {
         run: { ...run, endedAt, hasFailed, ...(error && { error }) },
         ...(!hasFailed && { succeededAt: endedAt }),
+        ...(run.steps.state?.hasFailed === false && { stateStoredAt: endedAt }),
+        failure: failureOf(run, error, endedAt),
       }
     })
   }
@@ -197,6 +207,12 @@ export class Run {
       return { run: { ...run, ...change(run) } }
     })
   }
+}
+
+function failureOf({ steps }: BackupRun, error: string | undefined, at: string): RunFailure | undefined {
+  if (error !== undefined) return { step: 'begin', message: error, at }
+  const step = (['state', 'images', 'prune', 'check'] as const).find((name) => steps[name]?.hasFailed)
+  return step && { step, message: steps[step]?.message ?? '', at }
 }
 
 function isOpen({ kind }: VolumeTurn): boolean {

@@ -6,6 +6,7 @@ import type { Steps } from '../../lib/async/slices.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
+import { backupHints, backupProblems } from './backups.ts'
 import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
@@ -44,10 +45,12 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
+  const hints = facts.hasLeader ? backupHints(view, stacks) : []
   return {
     Problems: firstOfEachKey(found)
       .map((problem) => ({ ...(onsets?.keep(problem, nowMs) ?? problem), Cause: oneLine(problem.Cause) }))
       .sort(byUrgency),
+    ...(hints.length > 0 && { Hints: hints }),
     Nodes: { Ready: nodes.filter(({ status }) => status.state === 'ready').length, Total: nodes.length },
     Services: { Whole: counts.filter(isWhole).length, Total: counts.length },
     Tasks: {
@@ -107,6 +110,7 @@ function problemsOf(
     ...releaseProblems(view, nowMs),
     ...ofUpdates,
     ...problemsOfVolumes(view, nowMs),
+    ...backupProblems(view, nowMs),
     ...bindDataProblems(view),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),

@@ -1,7 +1,7 @@
 // The first view: what is wrong, then where everything runs.
 
 import type { VNode } from 'preact'
-import type { StatusJson } from '../../api/observe/problems.ts'
+import type { HintJson, StatusJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { DeployButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
@@ -36,6 +36,9 @@ export function Overview(): VNode {
           )
         }
       </WhenLoaded>
+      {status.value?.Hints?.map((hint) => (
+        <Hint key={hint.Summary} {...hint} />
+      ))}
       <NodeBoard />
       <Card title="Services">
         {services.length > 0 ? <ServiceTable services={services} /> : <p class="empty">No service is deployed yet.</p>}
@@ -53,6 +56,17 @@ function NoProblem({ changing }: { readonly changing: number }): VNode {
       <span>
         <strong>{changing > 0 ? 'No problem so far.' : 'Nothing is wrong.'}</strong>
         {changing > 0 && ` Tasks of ${countText(changing, 'service')} do not run yet.`}
+      </span>
+    </p>
+  )
+}
+
+function Hint({ Summary, Advice, Command }: HintJson): VNode {
+  return (
+    <p class="notice idle">
+      <Icon name="volume" />
+      <span>
+        <strong>{Summary}.</strong> {Advice} {Command && <code>{Command}</code>}
       </span>
     </p>
   )

@@ -14,6 +14,7 @@ import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
 import type { ManagerDisk } from '../../../src/manager/disk-guard.ts'
 import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { Agent, type ClusterMessage } from '../../../src/worker/agent.ts'
+import type { NodeBackups } from '../../../src/worker/backups/node-backups.ts'
 import type { WitnessHost } from '../../../src/worker/shutdown/planned-stop.ts'
 import type { NodeVolumes } from '../../../src/worker/volumes/node-volumes.ts'
 import type { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
@@ -50,6 +51,8 @@ export interface DaemonOptions {
   readonly dataPlane: SimulatedDataPlane
   readonly witness: WitnessHost
   readonly volumes: NodeVolumes
+  /** undefined for a swarmd that is too old for backups */
+  readonly backups: NodeBackups | undefined
   /** undefined for a swarmd that is too old for links */
   readonly peerSockets: PeerSockets | undefined
   readonly raftDisk: SimulatedDisk
@@ -91,6 +94,7 @@ export class Daemon {
       dataPlane,
       witness: options.witness,
       volumes: options.volumes,
+      ...(options.backups && { backups: options.backups }),
       lookAtSources: async (paths) =>
         Object.fromEntries(
           paths.map((path) => [path, path === PICKY_PATH && options.host !== PICKY_HOST ? 'missing' : 'local']),

@@ -12,9 +12,11 @@ import type { Manager } from '../../../src/manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { ENDED_BY_ENGINE } from '../../../src/worker/docker/engine-exits.ts'
+import { SimulatedBackups } from '../machine/simulated-backups.ts'
 import { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
 import { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { SimulatedGuests } from '../machine/simulated-guests.ts'
+import type { SimulatedRepository } from '../machine/simulated-repository.ts'
 import { SimulatedSockets, type SocketsOptions } from '../machine/simulated-sockets.ts'
 import { SimulatedVolumes } from '../machine/simulated-volumes.ts'
 import { SimulatedWitness } from '../machine/simulated-witness.ts'
@@ -37,6 +39,7 @@ export interface MachineOptions extends Pick<SocketsOptions, 'mark' | 'fail'> {
   readonly network: SimulatedNetwork
   readonly sessions: SessionWatch
   readonly registry: Registry
+  readonly repository: SimulatedRepository
   readonly raftConfig: Partial<RaftConfig>
   readonly log: (isAlive: () => boolean) => Log
   readonly onManager: (machine: SimMachine, manager: Manager) => void
@@ -64,6 +67,7 @@ export class SimMachine {
   readonly workerDisk: SimulatedDisk
   readonly #options: MachineOptions
   readonly #clock: StallingClock
+  readonly #backups: SimulatedBackups
   readonly #witness: SimulatedWitness
   files: NodeFiles | undefined
   #managers: readonly ManagerAddress[] = []
@@ -108,6 +112,7 @@ export class SimMachine {
     this.dataPlane.busyMs = () => (connections.float() < 0.4 ? connections.float() * 3_000 : 0)
     const transfers = random.fork()
     this.volumes = new SimulatedVolumes(this.engine, clock, transfers)
+    this.#backups = new SimulatedBackups({ ...options, volumes: this.volumes, clock, random: transfers })
     this.sockets = new SimulatedSockets({ ...options, clock, random: transfers })
   }
 
@@ -340,6 +345,7 @@ export class SimMachine {
       dataPlane: this.dataPlane,
       witness: this.#witness,
       volumes: this.volumes,
+      backups: this.volumes.isOld ? undefined : this.#backups,
       peerSockets: this.volumes.isOld ? undefined : this.sockets.of(this.ip, { ...this.files! }),
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,

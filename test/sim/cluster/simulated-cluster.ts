@@ -3,6 +3,7 @@
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Manager } from '../../../src/manager/manager.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
+import { SimulatedRepository } from '../machine/simulated-repository.ts'
 import { ClusterViolation, stackOf } from '../world/cluster-violation.ts'
 import { SimulatedNetwork } from '../world/network.ts'
 import { DriftingClock, VirtualClock } from '../world/virtual-clock.ts'
@@ -28,6 +29,7 @@ export class SimulatedCluster {
   readonly clock = new VirtualClock()
   readonly checkers = new ClusterCheckers()
   readonly registry: Registry = { pushed: new Set(), isDown: false }
+  readonly repository = new SimulatedRepository()
   readonly observers = new Set<Observer>()
   readonly marks: Record<string, number> = {}
   readonly profile: ClusterProfile
@@ -140,6 +142,7 @@ export class SimulatedCluster {
       network: this.network,
       sessions: this.#sessions,
       registry: this.registry,
+      repository: this.repository,
       raftConfig: { snapshotInterval, keepEntries },
       log: (isAlive) => transcriptLog(this.transcript, host, isAlive, unseen),
       onManager: ({ files }, manager) => {

@@ -19,6 +19,7 @@ import {
   reusableGenerations,
 } from '../../../src/api/volumes/lineage.ts'
 import { type RequiredVolume, stampsMatch } from '../../../src/api/volumes/record.ts'
+import { isDownloadId } from '../../../src/api/volumes/restore.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { Random } from '../../../src/lib/random.ts'
 import { type Clock, formatTime, sleep } from '../../../src/lib/time/clock.ts'
@@ -78,6 +79,8 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly tooLarge = new Set<string>()
   /** called when a container with volumes starts, before its first write */
   onStart: (task: Task) => void = () => {}
+  /** called when a download has become the volume, with the data that it has replaced */
+  onRestore: (name: string, replaced: readonly Write[], downloadId: string) => void = () => {}
   readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
   /** by name of a held volume: the lineage of its copy */
   readonly #captured = new Map<string, Lineage | undefined>()
@@ -115,7 +118,7 @@ export class SimulatedVolumes implements NodeVolumes {
       found.push({ kind: labels[KEPT_LABEL] === undefined ? 'volume' : 'kept', name, writes })
     for (const [name, all] of this.#copies)
       for (const [key, { writes, lineage }] of all)
-        if (key !== 'incoming') found.push({ kind: 'copy', name, writes, isMute: !lineage })
+        if (key !== 'incoming' && !isDownloadId(name)) found.push({ kind: 'copy', name, writes, isMute: !lineage })
     return found
   }
 
@@ -132,6 +135,38 @@ export class SimulatedVolumes implements NodeVolumes {
     if (this.volumes.get(name)?.writes.length) throw new CodedError('CONFLICT', `the volume ${name} has data already`)
     const writes = [{ id: this.#random.id(), name, wallMs: this.#clock.wallMs() }]
     this.volumes.set(name, { stamp: this.#random.id(), labels, writes })
+  }
+
+  /** Reads the volumes for a backup, while their writers are paused. */
+  async read(volumes: readonly RequiredVolume[], maxPauseMs: number, signal: AbortSignal): Promise<Write[][]> {
+    if (!this.#engine.up) throw engineDown()
+    const names = volumes.map(({ name }) => name)
+    for (const volume of volumes) await this.#require(volume)
+    if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0))
+      throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
+    const contents = names.map((name) => [...(this.volumes.get(name)?.writes ?? [])])
+    this.#holds.add(names)
+    await sleep(this.#clock, this.#random.float() * Math.min(TRANSFER_MS, maxPauseMs), signal)
+    this.#holds.delete(names)
+    signal.throwIfAborted()
+    if (names.some((name, at) => this.volumes.get(name)?.writes.length !== contents[at]!.length))
+      throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
+    return contents
+  }
+
+  get isPaused(): boolean {
+    return this.#holds.size > 0
+  }
+
+  hasCopy(id: string, generation: number): boolean {
+    return this.#whole(id).has(generation)
+  }
+
+  /** Stores a download as a complete copy. */
+  addCopy(id: string, generation: number, writes: readonly Write[], lineage: Lineage | undefined): void {
+    if (this.isDiskFull) throw new CodedError('VOLUME_DISK_FULL', 'not enough disk space')
+    const copies = this.#copies.get(id) ?? new Map<number | 'incoming', Copy>()
+    this.#copies.set(id, copies.set(generation, { writes: [...writes], takenAt: this.#now(), lineage }))
   }
 
   /** The machine gets a new disk. */
@@ -261,8 +296,10 @@ export class SimulatedVolumes implements NodeVolumes {
     if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
     const copy = this.#take(id, generation)
     const lineage = this.isOld ? undefined : lineageAfter(command, copy.lineage, this.#now())
+    const replaced = this.volumes.get(name)?.writes ?? []
     this.#vacate(name, keepAs)
     this.volumes.set(name, { stamp, labels, writes: copy.writes, lineage, stillWrites: copy.writes.length })
+    if (isDownloadId(id)) this.onRestore(name, replaced, id)
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
     return lineage
   }

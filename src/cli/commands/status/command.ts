@@ -1,6 +1,6 @@
 // `swarmctl status` shows what is wrong now and what to do about it. It exits with 1 if anything is wrong.
 
-import type { ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
+import type { HintJson, ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
 import { countText } from '../../../lib/text/count-text.ts'
@@ -75,7 +75,7 @@ const INDENT = ' '.repeat(10)
 
 /** Formats the status as text: the totals, then each problem with its cause and its remedy. A long list is shortened to fit one screen. */
 function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded'): string {
-  const { Problems } = status
+  const { Problems, Hints = [] } = status
   const groups = [...groupBy(Problems, ({ Severity, Kind }) => `${Severity} ${Kind}`).values()]
   const shown = new Set(extent === 'all' ? Problems : firstOfEach(groups))
   const folds = groups.flatMap((group) => fold(group.filter((problem) => !shown.has(problem))))
@@ -83,6 +83,7 @@ function statusText(status: StatusJson, nowMs: number, extent: 'all' | 'folded')
     ...Problems.filter((problem) => shown.has(problem)).map((problem) => inFull(problem, nowMs)),
     ...(folds.length > 0 ? [[...folds, `${INDENT}"${PROGRAM} status --all" shows them all.`]] : []),
     [verdict(status)],
+    ...Hints.map((hint) => inFull({ ...hint, Severity: 'hint', Cause: '', Since: '' }, nowMs)),
   ]
   return `${paragraphs.map((lines) => lines.map(printable).join('\n')).join('\n\n')}\n`
 }
@@ -93,7 +94,9 @@ function firstOfEach(groups: readonly (readonly ProblemJson[])[]): readonly Prob
   return turns.flat().slice(0, IN_FULL)
 }
 
-function inFull({ Severity, Summary, Since, Cause, Advice, Command }: ProblemJson, nowMs: number): readonly string[] {
+type Entry = HintJson & Readonly<Record<'Severity' | 'Since' | 'Cause', string>>
+
+function inFull({ Severity, Summary, Since, Cause, Advice, Command }: Entry, nowMs: number): readonly string[] {
   const age = Since === '' ? '' : ` (${humanDuration(Math.max(nowMs - parseTime(Since), 0)).toLowerCase()})`
   const details = [Cause, Advice, Command && `$ ${Command}`].filter((line) => line !== '')
   return [`${label(Severity)}${Summary}${age}`, ...details.map((line) => `${INDENT}${line}`)]

@@ -53,7 +53,7 @@ export async function setRepository(
         id: REPOSITORY_ID,
         meta: current?.meta ?? { version: 0, createdAt: now, updatedAt: now },
       },
-      ...{ access, keys, servedUntilMs: clock.wallMs(), succeededAt: '', recovery: current?.recovery },
+      ...{ access, keys, servedUntilMs: clock.wallMs(), setAt: now, succeededAt: '', recovery: current?.recovery },
     }
     return [current ? updateTo(object) : { kind: 'create', object }]
   })

@@ -1,0 +1,90 @@
+// The step of a run that removes expired snapshots, and then their data.
+
+import type { BackupCommand } from '../../api/backups/commands.ts'
+import type { HistoryLength } from '../../api/backups/history-length.ts'
+import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts'
+import { BACKUPS } from '../../api/settings/backups.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import { Scope } from '../../lib/async/scope.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { errorCode } from '../../lib/errors.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { labelsInEffect } from './coverage.ts'
+import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
+import { listSnapshots } from './list-snapshots.ts'
+import { accessOf, backupOf, changeRepository, requireRepository } from './repository.ts'
+import { onRepositoryNode } from './repository-nodes.ts'
+import type { StepContext } from './run-steps.ts'
+import { snapshotsInUse } from './snapshots-in-use.ts'
+import { removeStaleLocks } from './stale-locks.ts'
+
+/** The ids of one command must fit into a message and a command line. */
+const IDS_AT_ONCE = 1_000
+const POLL_MS = 100
+const AFTER_RESTORE = 'put off, because a restore is reading the repository'
+
+export async function pruneSnapshots(context: StepContext): Promise<string> {
+  const { view, repository, run, clock, signal } = context
+  if (run.steps.state?.hasFailed !== false) return ''
+  // An older snapshot may be the only whole one.
+  if (repository.readBack?.damage) return 'put off, because the repository is damaged'
+  const expired = expiredSnapshots(await listSnapshots(context, repository), retentionOf(view, run.number))
+  if (expired.length === 0 && !repository.hasUnusedData) return ''
+  await removeStaleLocks(context)
+  // A restore takes no lock, and a prune moves data that it may be reading. restic can be stopped at any moment.
+  if (snapshotsInUse(view).length > 0) return AFTER_RESTORE
+  const scope = new Scope(signal)
+  scope.spawn('wait for a restore', async (waiting) => {
+    while (!waiting.aborted && snapshotsInUse(view).length === 0) await sleep(clock, POLL_MS, waiting)
+    void scope.close()
+  })
+  try {
+    await remove({ ...context, signal: scope.signal }, expired)
+    return `removed ${expired.length > 0 ? countText(expired.length, 'old snapshot') : 'unused data'}`
+  } catch (error) {
+    if (scope.signal.aborted && !signal.aborted) return AFTER_RESTORE
+    if (errorCode(error) === 'REPOSITORY_LOCKED') return 'put off, because another restic has locked the repository'
+    if (errorCode(error) === 'REPOSITORY_APPEND_ONLY') return 'nothing removed, because the store refuses deletions'
+    throw error
+  } finally {
+    await scope.close()
+  }
+}
+
+async function remove(context: StepContext, expired: readonly Snapshot[]): Promise<void> {
+  const { commands, log, signal } = context
+  const repository = accessOf(context.repository)
+  const send = (command: BackupCommand): Promise<unknown> =>
+    onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
+  // restic retries each refused deletion for long, so the first command tries only one.
+  for (let from = 0, to = 1; from < expired.length; from = to, to += IDS_AT_ONCE) {
+    await send({ kind: 'forget-snapshots', repository, ids: expired.slice(from, to).map(({ id }) => id) })
+    await changeRepository(context, ({ hasUnusedData }) => (hasUnusedData ? undefined : { hasUnusedData: true }))
+  }
+  await send({ kind: 'prune-repository', repository })
+  await changeRepository(context, () => ({ hasUnusedData: undefined }))
+  log.info({ snapshots: expired.length }, 'repository pruned')
+}
+
+function retentionOf(view: StoreView, runNumber: number): Retention {
+  const length = settingValue(BACKUPS.history, view.cluster()?.spec.Labels)
+  const volumes = view.list('volume')
+  const named = groupBy(volumes, ({ spec }) => spec.Name)
+  const lengthOf = ({ name, labels }: Snapshot<VolumeSubject>): HistoryLength | 'all' => {
+    const present = named.get(name) ?? []
+    if (present.some((volume) => backupOf(view, volume)?.failure)) return 'all'
+    // The snapshot's own labels speak for a volume that was removed.
+    const given = [labels, ...present.flatMap((volume) => labelsInEffect(view, volume))]
+    return longest([length, ...given.flatMap((one) => settingValue(BACKUPS.volumeHistory, one) ?? [])])
+  }
+  const stored = volumes.flatMap((volume) => backupOf(view, volume)?.stored ?? [])
+  const known = [...stored, ...(requireRepository(view).images ?? [])].map(({ snapshotId }) => snapshotId)
+  return { runNumber, length, lengthOf, needed: new Set([...known, ...snapshotsInUse(view)]) }
+}
+
+function longest(lengths: readonly HistoryLength[]): HistoryLength {
+  const most = (period: keyof HistoryLength): number => Math.max(...lengths.map((length) => length[period]))
+  return { hours: most('hours'), days: most('days'), weeks: most('weeks'), months: most('months') }
+}

@@ -1,0 +1,38 @@
+// The step of a run that has restic check the repository and read a part of its data, so that all data is read in turn.
+
+import type { ReadBack } from '../../api/backup/records.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { ageMs } from '../loop/waits.ts'
+import { accessOf, changeRepository } from './repository.ts'
+import { onRepositoryNode } from './repository-nodes.ts'
+import type { StepContext } from './run-steps.ts'
+
+export const PARTS = 30
+/** A little less than a day, so that each daily run reads. Stores charge for what is read. */
+const READ_EVERY_MS = 20 * 3_600_000
+
+/** The part to read now, counted from 1; undefined if none is due. A damaged part is read in every run, until it is repaired. */
+export function duePart(last: ReadBack | undefined, nowMs: number): number | undefined {
+  if (!last) return 1
+  if (last.damage) return last.part
+  return ageMs(parseTime(last.at), nowMs) >= READ_EVERY_MS ? (last.part % PARTS) + 1 : undefined
+}
+
+export async function readBack(context: StepContext): Promise<string> {
+  const { commands, repository, clock, signal } = context
+  const last = repository.readBack
+  const part = duePart(last, clock.wallMs())
+  if (part === undefined) return ''
+  const at = formatTime(clock.wallMs())
+  const command = { kind: 'check-repository', repository: accessOf(repository), part, parts: PARTS } as const
+  try {
+    await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
+  } catch (error) {
+    const found = { part, at: last?.damage ? last.at : at, damage: errorMessage(error) }
+    if (errorCode(error) === 'REPOSITORY_DAMAGED') await changeRepository(context, () => ({ readBack: found }))
+    throw error
+  }
+  await changeRepository(context, () => ({ readBack: { part, at } }))
+  return `read part ${part} of ${PARTS} without an error`
+}

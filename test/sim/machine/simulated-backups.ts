@@ -1,0 +1,186 @@
+// restic on a simulated machine. Each command takes time, and may be killed in the middle, which leaves its lock behind.
+
+import type { Readable, Writable } from 'node:stream'
+import type {
+  BackupCommandOf,
+  OpenedRepository,
+  StoredSnapshot,
+  StoredVolumes,
+} from '../../../src/api/backups/commands.ts'
+import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
+import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
+import { type ListedSnapshot, type SnapshotSubject, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
+import type { Progress } from '../../../src/api/volumes/commands.ts'
+import type { Random } from '../../../src/lib/random.ts'
+import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
+import type { NodeBackups } from '../../../src/worker/backups/node-backups.ts'
+import type { Content, SimulatedRepository } from './simulated-repository.ts'
+import type { SimulatedVolumes } from './simulated-volumes.ts'
+
+export interface SimulatedBackupsOptions {
+  readonly host: string
+  readonly repository: SimulatedRepository
+  readonly volumes: SimulatedVolumes
+  readonly clock: Clock
+  readonly random: Random
+}
+
+type Storing = Pick<BackupCommandOf<'store-image'>, 'origin' | 'nowMs'>
+
+const COMMAND_MS = 800
+const SLOW_COMMAND_MS = 20_000
+
+export class SimulatedBackups implements NodeBackups {
+  readonly #options: SimulatedBackupsOptions
+  readonly #repository: SimulatedRepository
+
+  constructor(options: SimulatedBackupsOptions) {
+    this.#options = options
+    this.#repository = options.repository
+  }
+
+  async problem(): Promise<string> {
+    return ''
+  }
+
+  async open(command: BackupCommandOf<'open-repository'>, signal: AbortSignal): Promise<OpenedRepository> {
+    const { access, creates, addedPassword } = command
+    const repository = this.#repository
+    await this.#work(signal)
+    const isNew = repository.id === undefined
+    if (isNew && !creates) throw repositoryError('REPOSITORY_MISSING', 'there is no repository at this address')
+    if (isNew) repository.passwords.add(access.password)
+    repository.id ??= repository.newId()
+    if (!repository.passwords.has(access.password)) throw repositoryError('REPOSITORY_PASSWORD', 'wrong password')
+    if (addedPassword === undefined) return { id: repository.id, isNew }
+    repository.passwords.add(addedPassword)
+    return { id: repository.id, isNew, keyId: repository.newId() }
+  }
+
+  probe({ repository }: BackupCommandOf<'probe-repository'>, signal: AbortSignal): Promise<void> {
+    return this.#reach(repository, signal)
+  }
+
+  async list(command: BackupCommandOf<'list-snapshots'>, signal: AbortSignal): Promise<readonly ListedSnapshot[]> {
+    await this.#reach(command.repository, signal)
+    return [...this.#repository.snapshots.values()].map(({ id, time, tags }) => ({ id, time, tags }))
+  }
+
+  async storeVolumes(command: BackupCommandOf<'store-volumes'>, signal: AbortSignal): Promise<StoredVolumes> {
+    const sources = command.volumes.map(({ source }) => source)
+    const contents = await this.#options.volumes.read(sources, command.maxPauseMs, signal)
+    const snapshots: StoredSnapshot[] = []
+    for (const [at, { identity }] of command.volumes.entries()) {
+      const writes = contents[at]!
+      const subject = { kind: 'volume', ...identity, sizeBytes: writes.length, isEmpty: writes.length === 0 } as const
+      snapshots.push(
+        await this.#locked(command.repository, false, signal, () => this.#add(command, subject, { writes })),
+      )
+    }
+    return { pauseMs: 1, snapshots }
+  }
+
+  async storeFiles(
+    command: BackupCommandOf<'store-files'>,
+    input: Readable,
+    signal: AbortSignal,
+  ): Promise<StoredSnapshot> {
+    const chunks: Buffer[] = []
+    for await (const chunk of input.iterator({ destroyOnReturn: false })) chunks.push(chunk as Buffer)
+    const beside = Object.entries(command.beside).map(([name, text]) => [name, Buffer.from(text)] as const)
+    const files = { ...Object.fromEntries(beside), [command.name]: Buffer.concat(chunks) }
+    return this.#locked(command.repository, false, signal, () => this.#add(command, command.subject, { files }))
+  }
+
+  storeImage(command: BackupCommandOf<'store-image'>, signal: AbortSignal): Promise<StoredSnapshot> {
+    return this.#locked(command.repository, false, signal, () => this.#add(command, command.subject, {}))
+  }
+
+  async fetchFile(command: BackupCommandOf<'fetch-file'>, output: Writable, signal: AbortSignal): Promise<void> {
+    await this.#reach(command.repository, signal)
+    output.write(this.#repository.content(command.snapshotId).files?.[command.name] ?? '')
+  }
+
+  async download(
+    { repository, snapshotId, id, generation, lineage }: BackupCommandOf<'download-volume'>,
+    _onProgress: (progress: Progress) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { volumes } = this.#options
+    if (volumes.hasCopy(id, generation)) return
+    await this.#reach(repository, signal)
+    volumes.addCopy(id, generation, this.#repository.content(snapshotId).writes ?? [], lineage)
+  }
+
+  forget({ repository, ids }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
+    return this.#locked(repository, true, signal, () => this.#repository.forget(ids))
+  }
+
+  prune({ repository }: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void> {
+    return this.#locked(repository, true, signal, () => {
+      this.#repository.forget([])
+      this.#repository.hasUnusedData = false
+    })
+  }
+
+  async check({ repository, part }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
+    await this.#reach(repository, signal)
+    if (this.#repository.damagedPart === part) throw repositoryError('REPOSITORY_DAMAGED', 'a pack is damaged')
+  }
+
+  async locks({ repository }: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]> {
+    await this.#reach(repository, signal)
+    return [...this.#repository.locks.keys()]
+  }
+
+  async unlock({ repository, all }: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void> {
+    await this.#reach(repository, signal)
+    const { locks, onUnlock } = this.#repository
+    if (!all && [...locks.values()].some(({ host, isAlive }) => isAlive || host !== this.#options.host)) return
+    for (const lock of locks.values()) onUnlock(lock)
+    locks.clear()
+  }
+
+  async trimLocalCopies(): Promise<void> {
+    // The model reads volumes without a local copy.
+  }
+
+  #add({ origin, nowMs }: Storing, subject: SnapshotSubject, content: Content): StoredSnapshot {
+    const [timeMs, sizeBytes] = [Math.round(nowMs), content.writes?.length ?? 1]
+    return {
+      snapshotId: this.#repository.add(tagsOf(origin, subject), timeMs, content),
+      timeMs,
+      sizeBytes,
+      addedBytes: 1,
+    }
+  }
+
+  async #locked<T>(known: KnownRepository, isExclusive: boolean, signal: AbortSignal, change: () => T): Promise<T> {
+    const { host, random } = this.#options
+    const { locks } = this.#repository
+    if (known.isReadOnly) throw repositoryError('REPOSITORY_DENIED', 'the repository is read-only')
+    await this.#reach(known, signal)
+    const id = this.#repository.lock(host, isExclusive)
+    try {
+      await this.#work(signal)
+      return change()
+    } finally {
+      const lock = locks.get(id)
+      if (lock && signal.aborted && random.float() < 0.5) lock.isAlive = false
+      else locks.delete(id)
+    }
+  }
+
+  async #reach({ id, password }: KnownRepository, signal: AbortSignal): Promise<void> {
+    await this.#work(signal)
+    if (id !== this.#repository.id || !this.#repository.passwords.has(password))
+      throw repositoryError('REPOSITORY_OTHER', 'the address leads to another repository')
+  }
+
+  async #work(signal: AbortSignal): Promise<void> {
+    const { clock, random } = this.#options
+    await sleep(clock, random.float() * (this.#repository.fault === 'slow' ? SLOW_COMMAND_MS : COMMAND_MS), signal)
+    signal.throwIfAborted()
+    if (this.#repository.fault === 'down') throw repositoryError('REPOSITORY_UNREACHABLE', 'the store does not answer')
+  }
+}
