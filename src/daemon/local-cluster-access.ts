@@ -113,6 +113,10 @@ export class LocalClusterAccess implements ClusterAccess {
     return this.#node().volumes
   }
 
+  pauseGate(): EngineVolumes['pauseGate'] | undefined {
+    return this.#swarmd.node?.volumes.pauseGate
+  }
+
   rotateNetworkKeys(): Promise<void> {
     return this.#options.dataPlane.rotateKeys()
   }

@@ -27,6 +27,7 @@ import { readExecBody } from './authorization/trail.ts'
 import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
 import { BrokenExecs } from './engine/broken-execs.ts'
 import { FailedLookUps, lookedUpImage } from './engine/failed-look-ups.ts'
+import { outsidePause } from './engine/outside-pause.ts'
 import { passRaw } from './engine/pass-raw.ts'
 import { passThrough } from './engine/pass-through.ts'
 import { EventHub } from './event-hub.ts'
@@ -249,7 +250,12 @@ export class ApiServer {
     if (authorized.rights.role !== 'admin') return this.#ownTasks.serveRaw(authorized, request, version)
     if (authorized.seesCluster && this.#clusterView.concerns(authorized))
       return this.#clusterView.serveRaw(authorized, request)
-    return passRaw(this.#engine, request, await readRawBody(request))
+    const body = await readRawBody(request)
+    return this.#outsidePause(authorized, () => passRaw(this.#engine, request, body))
+  }
+
+  #outsidePause<T>(authorized: AuthorizedRequest, pass: () => Promise<T>): Promise<T> {
+    return outsidePause({ engine: this.#engine, gate: this.#options.cluster.pauseGate?.() }, authorized, pass)
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, origin: Origin): Promise<void> {
@@ -291,7 +297,8 @@ export class ApiServer {
     if (authorized.via === 'forwarded' || isOwnPath(authorized.target.path)) throw pageNotFound()
     const image = lookedUpImage(authorized)
     if (image !== undefined) return this.#lookUps.lookUp(image, request, response)
-    return passThrough(this.#engine, request, response, await readExecBody(authorized, request))
+    const body = await readExecBody(authorized, request)
+    return this.#outsidePause(authorized, () => passThrough(this.#engine, request, response, body))
   }
 
   #setHeaders(response: ServerResponse, newestMinor: number): void {

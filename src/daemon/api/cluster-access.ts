@@ -165,6 +165,8 @@ export interface VolumeAccess {
   volumeLoops(): VolumeLoops
   /** @throws {CodedError} NOT_IN_SWARM */
   nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
+  /** undefined on a machine that is in no cluster */
+  pauseGate?(): EngineVolumes['pauseGate'] | undefined
 }
 
 /** This machine's disks: how full they are, and the snapshots of the cluster's state on them. */

@@ -25,7 +25,7 @@ const BY_EXIT_CODE: Readonly<Record<number, RepositoryErrorCode>> = {
 }
 
 const ABSENT = '(does not exist|no such file or directory)'
-const REFUSED = String.raw`(\b40[13]\b|access ?denied|permission denied|operation not permitted|read-only file system|signature we calculated|access key id)`
+const REFUSED = String.raw`(\(40[13]\)|40[13] (Unauthorized|Forbidden)|access ?denied|permission denied|operation not permitted|read-only file system|signature we calculated|access key id)`
 const UNTRUSTED = /x509:|host key verification failed/i
 
 /** The first rule that matches a line decides. */

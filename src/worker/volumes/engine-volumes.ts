@@ -26,6 +26,7 @@ import { namesIn, removeTree, syncDisk, withDiskReserve } from './directories.ts
 import { KeyedMutex } from './keyed-mutex.ts'
 import { LocalCopies, type LocalCopiesOptions, type Moment, type MomentRequest } from './local-copies.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
+import { PauseGate } from './pause-gate.ts'
 import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { PauseReaders } from './pause-readers.ts'
 import { runProgram } from './program.ts'
@@ -70,6 +71,7 @@ const DIRECTORY = 'swarmd-volumes/1'
 const PAUSED_PREFIX = 'paused-'
 
 export class EngineVolumes implements NodeVolumes {
+  readonly pauseGate: PauseGate
   readonly #options: EngineVolumesOptions
   readonly #containers: VolumeContainers
   readonly #catalog: VolumeCatalog
@@ -84,6 +86,7 @@ export class EngineVolumes implements NodeVolumes {
 
   constructor(options: EngineVolumesOptions) {
     this.#options = options
+    this.pauseGate = new PauseGate(options.clock)
     const containers = new VolumeContainers(options)
     const parts = { ...options, containers, marks: new VolumeMarks(options.random, options.clock) }
     this.#containers = containers
@@ -179,7 +182,9 @@ export class EngineVolumes implements NodeVolumes {
             released = whileHeld()
             return readers ? Promise.race([released, readers.finished]) : released
           }
-          const pauseMs = await this.#whileStill(volumes, maxPauseMs, clones ? clone : read)
+          const still = (): Promise<number> => this.#whileStill(volumes, maxPauseMs, clones ? clone : read)
+          const names = volumes.map(({ name }) => name)
+          const pauseMs = await (maxPauseMs > 0 ? this.pauseGate.pause(names, still) : still())
           await (released ?? whileHeld())
           // Check that the volumes still exist: one that was removed meanwhile was copied only in part.
           for (const volume of volumes) await this.#catalog.directoryOf(volume)
