@@ -1,13 +1,15 @@
 // Reads the settings among the cluster's labels.
 
 import { ACCESS_LABEL_PREFIX } from './remote-access.ts'
+import { ROLLOUT_LABEL_PREFIX } from './rollout.ts'
 import { ADDRESS_RANGES, CLUSTER } from './settings/cluster.ts'
 import { SETTING_PREFIX, settingValue } from './settings/setting.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 
-/** The cluster's labels that hold settings or remote access entries (remote-access.ts), without the user's own labels. */
+/** The cluster's labels that hold settings, remote access entries or the state of a rollout, without the user's own labels. */
 export function settingsAndAccesses(labels: Labels | undefined): Labels {
-  const isOurs = (label: string): boolean => label.startsWith(SETTING_PREFIX) || label.startsWith(ACCESS_LABEL_PREFIX)
+  const isOurs = (label: string): boolean =>
+    [SETTING_PREFIX, ACCESS_LABEL_PREFIX, ROLLOUT_LABEL_PREFIX].some((prefix) => label.startsWith(prefix))
   return Object.fromEntries(Object.entries(labels ?? {}).filter(([label]) => isOurs(label)))
 }
 

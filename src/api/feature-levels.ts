@@ -2,6 +2,8 @@
 // possible successor understands it too. A worker tells the leader its own level, and gets only what it understands.
 
 import { CodedError } from '../lib/errors.ts'
+import { FINISH_COMMAND, holdsLevel } from './rollout.ts'
+import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
 /**
@@ -111,13 +113,16 @@ export function hasFeature(holder: Leveled | undefined, feature: Feature): boole
  * @throws {CodedError} with the code `code`
  */
 export function requireLevel(
-  cluster: Leveled | undefined,
+  cluster: (Leveled & { readonly spec?: SwarmSpec }) | undefined,
   level: number,
   what: string,
   code: 'FAILED_PRECONDITION' | 'FEATURE_LEVEL' = 'FAILED_PRECONDITION',
 ): void {
   const current = cluster?.featureLevel ?? 0
   if (current >= level) return
-  const message = `${what} needs feature level ${level} and the cluster is at ${current}: upgrade swarmd on every manager first`
+  const advice = holdsLevel(cluster?.spec)
+    ? `an upgrade holds it there until "${FINISH_COMMAND}"`
+    : 'upgrade swarmd on every manager first'
+  const message = `${what} needs feature level ${level} and the cluster is at ${current}: ${advice}`
   throw code === 'FEATURE_LEVEL' ? new CodedError(code, message) : managerRefusal(code, message)
 }

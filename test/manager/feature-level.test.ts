@@ -1,12 +1,16 @@
 // No manager below the cluster's feature level is ever recorded, in whichever order its arrival and the rise of the level commit.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
+import { settingsAndAccesses } from '../../src/api/cluster-settings.ts'
+import { LEVELS, requireLevel } from '../../src/api/feature-levels.ts'
 import type { Node } from '../../src/api/objects.ts'
+import { HOLD_LABEL } from '../../src/api/rollout.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
 import { admitLevel, FeatureLevel } from '../../src/manager/membership/feature-level.ts'
+import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
-import type { Transaction } from '../../src/manager/store/types.ts'
+import { type StoreEvent, type Transaction, updateTo } from '../../src/manager/store/types.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 
 const OLD = LEVELS.rbac - 1
@@ -39,3 +43,44 @@ for (const [how, manager] of [
     t.throws(() => admitLevel(store, OLD), { code: 'FEATURE_LEVEL', message: /upgrade swarmd on this node/ })
   })
 }
+
+function upgraded(Labels: Readonly<Record<string, string>>): Store {
+  const store = new Store()
+  const manager = aNode('m1', { role: 'manager', manager: record('m1', OWN_FEATURE_LEVEL) })
+  const cluster = aCluster({ featureLevel: OLD })
+  store.restore(1, [{ ...cluster, spec: { ...cluster.spec, Labels } }, manager])
+  return store
+}
+
+t.test('the level rises only when the hold ends', async (t) => {
+  const store = upgraded({ [HOLD_LABEL]: '1' })
+  const controller = new FeatureLevel()
+  t.same(controller.reconcile(store).transactions, [])
+  t.doesNotThrow(() => admitLevel(store, OLD), 'the old version may return')
+  const held = store.cluster()!
+  const finished = { ...held, spec: { ...held.spec, Labels: {} } }
+  store.apply(2, 0, [[updateTo(finished)]])
+  t.same(controller.affected({ objectKind: 'cluster', old: held, new: finished } as StoreEvent), ['cluster'])
+  store.apply(3, 0, controller.reconcile(store).transactions)
+  t.equal(store.cluster()?.featureLevel, OWN_FEATURE_LEVEL)
+})
+
+t.test('a forced cluster keeps a held level, and raises any other', async (t) => {
+  const levels = [{ [HOLD_LABEL]: '1' }, {}].map((labels) => {
+    const store = upgraded(labels)
+    store.apply(2, 0, [forcedChanges(store, 'm1', record('m1', OWN_FEATURE_LEVEL)!, {}, new SeededRandom(1))])
+    return store.cluster()?.featureLevel
+  })
+  t.same(levels, [OLD, OWN_FEATURE_LEVEL])
+})
+
+t.test('a spec without labels keeps the hold', async (t) => {
+  t.same(settingsAndAccesses({ [HOLD_LABEL]: '1', team: 'a' }), { [HOLD_LABEL]: '1' })
+})
+
+t.test('the refusal of a newer feature names the command that ends the hold', async (t) => {
+  const refuse = (labels: Record<string, string>) => () =>
+    requireLevel(upgraded(labels).cluster(), LEVELS.rbac, 'a user')
+  t.throws(refuse({ [HOLD_LABEL]: '1' }), { message: /swarmctl cluster upgrade --finish/ })
+  t.throws(refuse({}), { message: /upgrade swarmd on every manager first$/ })
+})

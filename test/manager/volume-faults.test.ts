@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import type { StreamFrame } from '../../src/api/dispatcher.ts'
+import { REBOOT_MS, ROLLOUT_LABEL, type Rollout } from '../../src/api/rollout.ts'
 import { Tunnel } from '../../src/api/tunnel.ts'
 import { chosen, firstLineage, granted, type Lineage } from '../../src/api/volumes/lineage.ts'
 import { errorCode } from '../../src/lib/errors.ts'
@@ -9,6 +10,7 @@ import { formatTime } from '../../src/lib/time/clock.ts'
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import type { Links } from '../../src/manager/links/links.ts'
 import { NodeCommands } from '../../src/manager/links/node-commands.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, completeMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { hasOutdatedCopy } from '../../src/manager/volumes/problems.ts'
@@ -92,6 +94,29 @@ t.test('a drain avoids a node with broken tunnels, and a move to it has a warnin
   t.same([shown(c).Move?.Node, shown(c).Move?.Warning], ['n3', undefined])
   await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'copying' }))
   t.match(shown(c).Move, { Warning: /^the tunnel between node n2 and n1, n3 does not work/ })
+})
+
+t.test('no copy takes over while `cluster reboot` waits for the node of the volume', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', {})
+  const nowMs = c.clock.wallMs()
+  await c.write([
+    updated(record(c), { copies: [{ nodeId: 'n2', generation: 1, takenAt: formatTime(nowMs), pauseMs: 0 }] }),
+  ])
+  await c.takeDown('n1')
+  await setAway(c, true)
+  const waitMs = async (nodeId: string): Promise<number> => {
+    const cluster = c.store.cluster()!
+    const turn = { nodeId, bootId: 'b' }
+    const rollout: Rollout = { kind: 'reboot', runId: 'r', startedAt: '', tolerated: {}, doneNodeIds: [], turn }
+    await c.write([
+      updateTo({ ...cluster, spec: { ...cluster.spec, Labels: { [ROLLOUT_LABEL]: JSON.stringify(rollout) } } }),
+    ])
+    const takeover = takeoverOf(c.store, [record(c)], { nowMs })
+    return takeover.kind === 'due' ? takeover.atMs - nowMs : Number.NaN
+  }
+  t.ok((await waitMs('n1')) > REBOOT_MS)
+  t.ok((await waitMs('n2')) < REBOOT_MS)
 })
 
 t.test('a date from the future neither keeps a copy fresh, nor makes it too old', async (t) => {

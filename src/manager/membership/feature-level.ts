@@ -1,7 +1,8 @@
 // Raises the cluster's feature level, which is the highest level that all managers support. The level rises after an upgrade and never
-// falls.
+// falls. `swarmctl cluster upgrade` holds it back until `--finish`, so that the managers can return to the old version.
 
 import type { Cluster, Node } from '../../api/objects.ts'
+import { holdsLevel } from '../../api/rollout.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
@@ -10,6 +11,7 @@ import { unchanged } from '../store/unchanged.ts'
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
 function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {
+  if (holdsLevel(cluster.spec)) return undefined
   const levels = nodes.flatMap((node) => (node.manager ? [node.manager.featureLevel] : []))
   const common = levels.length > 0 ? Math.min(...levels) : cluster.featureLevel
   return common > cluster.featureLevel ? common : undefined
@@ -39,7 +41,7 @@ export class FeatureLevel implements Controller {
   }
 
   affected({ objectKind }: StoreEvent): readonly string[] {
-    return objectKind === 'node' ? ['cluster'] : []
+    return objectKind === 'node' || objectKind === 'cluster' ? ['cluster'] : []
   }
 
   reconcile(view: StoreView): Decision {

@@ -1,6 +1,7 @@
 // Decides whether and when a copy automatically replaces a volume whose node is down.
 
 import type { Volume } from '../../api/objects.ts'
+import { hasRebootTurn, REBOOT_MS } from '../../api/rollout.ts'
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
@@ -71,7 +72,8 @@ export function takeoverOf(
   const sinceMs = Math.max(lostMs, ...returns.filter((atMs) => atMs > 0 && !isFromTheFuture(atMs, context.nowMs)))
   const fencedMs = tasksMounting(view, nodeId, namesOf(group), 'writing').map(fencedWithinMs)
   // Wait longer for a node that has shut down cleanly: it is probably rebooting, and has all the data.
-  const rebootMs = Math.min(PLANNED_STOP_MS, Math.max(0, parseTime(holder.awayUntil ?? '') - sinceMs || 0))
+  const awayMs = Math.min(PLANNED_STOP_MS, Math.max(0, parseTime(holder.awayUntil ?? '') - sinceMs || 0))
+  const rebootMs = holder.awayUntil && hasRebootTurn(view.cluster()?.spec, nodeId) ? REBOOT_MS : awayMs
   return { kind: 'due', atMs: endOfWatch(sinceMs, rebootMs + Math.max(waitMs, ...fencedMs), context), copy }
 }
 

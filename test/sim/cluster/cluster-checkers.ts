@@ -2,7 +2,8 @@
 
 import { isBypassed, isBypassedAsMissing } from '../../../src/api/missing-node.ts'
 import { isNodeLocal } from '../../../src/api/node-local-network.ts'
-import type { Node, Service, Task } from '../../../src/api/objects.ts'
+import type { Cluster, Node, Service, Task } from '../../../src/api/objects.ts'
+import { HOLD_LABEL } from '../../../src/api/rollout.ts'
 import { compareTaskStates, isTerminal } from '../../../src/api/spec.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
@@ -101,6 +102,7 @@ export class ClusterCheckers {
     this.#dependencies.observe(event, store)
     this.#pausedUpdates.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)
+    if (next?.kind === 'cluster' && old?.kind === 'cluster') checkHold(old, next)
     if (next?.kind === 'service') checkService(next, store)
     if (next?.kind === 'service' && old?.kind === 'service') checkLogin(old, next)
     if (next?.kind === 'service' && old?.kind === 'service' && !isCompleted(old)) {
@@ -115,6 +117,12 @@ export class ClusterCheckers {
     if (next?.kind !== 'task' || next.nodeId === '') return
     if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
   }
+}
+
+function checkHold(old: Cluster, next: Cluster): void {
+  if (next.spec.Labels?.[HOLD_LABEL] === undefined || old.spec.Labels?.[HOLD_LABEL] === undefined) return
+  if (next.featureLevel === old.featureLevel) return
+  throw new ClusterViolation('a held feature level stays', `${old.featureLevel} → ${next.featureLevel}`)
 }
 
 function checkBypass(old: Node, next: Node): void {

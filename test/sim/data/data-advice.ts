@@ -3,6 +3,7 @@
 
 import { dataMounts } from '../../../src/api/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
+import { holdsLevel } from '../../../src/api/rollout.ts'
 import { WRITERS_LABEL } from '../../../src/api/volumes/labels.ts'
 import { matchingVolumes } from '../../../src/manager/control/volumes/volumes.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
@@ -82,6 +83,7 @@ export class DataAdvice {
     const commands = this.#commands
     const old = cluster.machines.find(({ volumes }) => volumes.isOld)
     if (old) return commands.upgrade(old)
+    if (holdsLevel(view.cluster()?.spec)) return commands.holdLevel(false)
     const idle = cluster.machines.find(({ files }) => !files)
     if (idle) return commands.command('swarm join', idle.host, () => admit(this.#formation, leader, idle, 'worker'))
     const nodes = view.list('node')

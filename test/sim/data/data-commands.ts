@@ -3,6 +3,7 @@
 
 import { writtenMounts } from '../../../src/api/data-mounts.ts'
 import type { Node, Volume } from '../../../src/api/objects.ts'
+import { HOLD_LABEL } from '../../../src/api/rollout.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
@@ -22,6 +23,7 @@ import { volumeHolds } from '../../../src/manager/volumes/retirement.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { Operation, OperatorContext } from '../users/cluster-operator.ts'
+import { clusterUpdate } from '../users/cluster-operator.ts'
 import type { DataChecker, Outcomes } from './data-checker.ts'
 
 /** Errors after which a command has certainly changed nothing. */
@@ -189,6 +191,15 @@ export class DataCommands {
       }
       if (machine.files?.nodeId === nodeId) await this.#occupy(machine, () => machine.leave())
     })
+  }
+
+  /** What `cluster upgrade` does before its first node, and with `--finish`. */
+  holdLevel(isHeld: boolean): Operation {
+    const { perform } = clusterUpdate('', ({ Labels: { [HOLD_LABEL]: _before, ...others } = {}, ...spec }) => ({
+      ...spec,
+      Labels: { ...others, ...(isHeld && { [HOLD_LABEL]: '1' }) },
+    }))
+    return this.command(`cluster upgrade${isHeld ? '' : ' --finish'}`, '', perform)
   }
 
   upgrade(machine: SimMachine): Operation {

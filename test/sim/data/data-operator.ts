@@ -2,6 +2,7 @@
 
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
+import { holdsLevel } from '../../../src/api/rollout.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
@@ -64,7 +65,11 @@ export class DataOperator {
       return this.#commands.command('service create', `${reader.Name}`, (context) => createService(context, reader, ''))
     if (calm) return this.#weighted(this.#harmless())
     const old = this.#pick(machines.filter(({ volumes }) => volumes.isOld))
-    if (old && random.float() < 0.25) return this.#commands.upgrade(old)
+    const isHeld = holdsLevel(view.cluster()?.spec)
+    // Clusters of an even size are upgraded by `cluster upgrade`, the others by hand.
+    const needsHold = !isHeld && machines.length % 2 === 0
+    if (old && random.float() < 0.25) return needsHold ? this.#commands.holdLevel(true) : this.#commands.upgrade(old)
+    if (!old && isHeld && random.float() < 0.1) return this.#commands.holdLevel(false)
     if (random.float() < profile.nodeOperationShare) return this.#weighted(this.#onNodes(view))
     return this.#weighted([
       ...this.#harmless(),

@@ -52,7 +52,7 @@ export interface Operation {
   readonly perform: (context: OperatorContext) => Promise<unknown>
 }
 
-function clusterUpdate(text: string, change: (spec: SwarmSpec) => SwarmSpec): Operation {
+export function clusterUpdate(text: string, change: (spec: SwarmSpec) => SwarmSpec): Operation {
   const perform = async (context: OperatorContext) => {
     const cluster = requireCluster(context.view)
     const rotate = { workerToken: false, managerToken: false, unlockKey: false }

@@ -5,6 +5,7 @@ export type ClusterProperty =
   | 'acknowledged writes are kept'
   | 'task states only rise'
   | 'no task moves'
+  | 'a held feature level stays'
   | 'unique names, ports and numbers'
   | 'unique addresses'
   | 'a login is not lost'
