@@ -39,18 +39,18 @@ async function backup(context: Context, flags: Flags, operands: readonly string[
 
 async function sealedBackup(context: Context, flags: Flags, client: ApiClient): Promise<Uint8Array> {
   const recipient = flags.text('recipient')
-  if (recipient !== '') return await fetchBackup(client, flags, recipient)
+  if (recipient !== '') return await fetchBackup(client, recipient, flags.uint('snapshot'))
   const secret = flags.on('unlock-key') ? await unlockKey(client) : await newPassphrase(context, flags)
   // The manager encrypts a backup only with a public key, never with a passphrase. So swarmctl sends a temporary public key, decrypts the
   // answer, and encrypts it again with the passphrase. The decryption proves that the answer is whole. Its content is not read, because a
   // newer manager may write a format that this version does not know.
   const key = await newAgeKey()
-  const archive = await openAgeFile(await fetchBackup(client, flags, key.recipient), key.identity)
+  const archive = await openAgeFile(await fetchBackup(client, key.recipient, flags.uint('snapshot')), key.identity)
   return await sealWithPassphrase(archive, secret)
 }
 
-async function fetchBackup(client: ApiClient, flags: Flags, recipient: string): Promise<Buffer> {
-  const snapshot = flags.uint('snapshot')
+/** The manager's state, or one of its snapshots, sealed for `recipient`. */
+export async function fetchBackup(client: ApiClient, recipient: string, snapshot?: number): Promise<Buffer> {
   const path = snapshot === undefined ? '/swarmd/backup' : `/swarmd/snapshots/${snapshot}/backup`
   const response = await client.stream('GET', path, {
     query: { recipient },

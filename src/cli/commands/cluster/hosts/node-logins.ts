@@ -13,7 +13,6 @@ import { HostError, type HostShell, keepHostError } from './host-shell.ts'
 import { inParallel } from './in-parallel.ts'
 import { loginOfAddress, loginText, parseLogin, requireLogin } from './login.ts'
 import { ShellOpener } from './open-shells.ts'
-import { HOST_SWARMCTL } from './ssh-shell.ts'
 
 export const sshFlag: Flag = {
   name: 'ssh',
@@ -22,9 +21,9 @@ export const sshFlag: Flag = {
   shownDefault: "the one that the cluster remembers, then the node's name and address",
 }
 
-/** Prints the node id of a host; `-` if the host has no cluster's state, and nothing if swarmd cannot tell. */
+/** Prints the node id of a host; `-` if the host has no cluster's state, and nothing if that is damaged. swarmd may be stopped or locked. */
 const NODE_ID = `[ -f /var/lib/swarmd/swarm/membership.json ] || { echo -; exit 0; }
-timeout 20 ${HOST_SWARMCTL} info --format '{{.Swarm.NodeID}}' 2>/dev/null || :`
+sed -n 's/.*"nodeId": *"\\([^"]*\\)".*/\\1/p' /var/lib/swarmd/swarm/identity.json 2>/dev/null || :`
 
 export function nodeName(node: NodeJson): string {
   return node.Description?.Hostname || node.ID
@@ -114,7 +113,6 @@ async function openChecked(opener: ShellOpener, node: NodeJson, login: string): 
   const shell = await opener.open(login)
   const nodeId = (await shell.run(NODE_ID)).trim()
   if (nodeId === node.ID) return shell
-  if (nodeId === '')
-    throw new HostError('failed', login, 'swarmd is stopped or locked there: see "swarmctl info" on it')
+  if (nodeId === '') throw new HostError('failed', login, 'its identity is damaged: see "swarmctl info" on it')
   throw new HostError('other-machine', login, nodeId === '-' ? 'this machine is in no cluster' : 'this is another node')
 }

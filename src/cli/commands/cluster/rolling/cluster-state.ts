@@ -1,0 +1,53 @@
+// What a rollout reads from the managers, and the facts about nodes and services that follow from it. Pure.
+
+import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/docker-json.ts'
+import type { ProblemJson } from '../../../../api/observe/problems.ts'
+import type { RebalanceStatusJson } from '../../../../api/rebalance.ts'
+import type { VolumeJson } from '../../../../api/volumes/json.ts'
+
+/** Only requests that older managers know too, because an upgrade begins with them. */
+export interface ClusterState {
+  readonly swarm: SwarmJson
+  readonly nodes: readonly NodeJson[]
+  /** with `ServiceStatus` */
+  readonly services: readonly ServiceJson[]
+  readonly tasks: readonly TaskJson[]
+  readonly volumes: readonly VolumeJson[]
+  readonly rebalances: readonly RebalanceStatusJson[]
+  readonly problems: readonly ProblemJson[]
+}
+
+export function isReady(node: NodeJson | undefined): boolean {
+  return node?.Status?.State === 'ready'
+}
+
+export function isReachable(node: NodeJson): boolean {
+  return node.ManagerStatus?.Reachability === 'reachable'
+}
+
+export function nodeOf({ nodes }: ClusterState, id: string | undefined): NodeJson | undefined {
+  return nodes.find(({ ID }) => ID === id)
+}
+
+export function isJob({ Spec, JobStatus }: ServiceJson): boolean {
+  return Boolean(Spec.Mode?.ReplicatedJob ?? Spec.Mode?.GlobalJob ?? JobStatus)
+}
+
+export function servingTasks(state: ClusterState, service: ServiceJson): readonly TaskJson[] {
+  return state.tasks.filter(
+    ({ ServiceID, NodeID, DesiredState, Status }) =>
+      ServiceID === service.ID &&
+      DesiredState === 'running' &&
+      Status.State === 'running' &&
+      !Status.NotReady &&
+      isReady(nodeOf(state, NodeID)),
+  )
+}
+
+/** The services that serve from this node alone, so that its reboot would interrupt them. */
+export function servicesOnlyOn(state: ClusterState, nodeId: string): readonly ServiceJson[] {
+  return state.services.filter((service) => {
+    const tasks = isJob(service) ? [] : servingTasks(state, service)
+    return tasks.length > 0 && tasks.every(({ NodeID }) => NodeID === nodeId)
+  })
+}

@@ -1,0 +1,205 @@
+// What a rollout runs on a host. A change runs as a unit of systemd, so that it ends, or is undone, without the client.
+//
+// A build is known by the hash of its swarmd, because all builds before 0.4.0 have the same version.
+
+import { shellWord } from '../hosts/host-shell.ts'
+import { HOST_SWARMCTL } from '../hosts/ssh-shell.ts'
+import { installScript } from '../package/install-package.ts'
+import { BACKUP_FOLDER } from './first-backup.ts'
+import type { HostState } from './next-step.ts'
+
+/** A package on the host, and the hash of its swarmd. */
+export interface Build {
+  readonly path: string
+  readonly hash: string
+}
+
+const UNIT = 'swarmctl-upgrade'
+const START_SECONDS = 90
+const STEADY_SECONDS = 3
+
+/** The first line of swarmd.mjs names the host's Node.js. The second has the package's version, from 0.4.0 on. */
+const COMMON = `hash_of() { tail -n +2 | sha256sum | cut -c-32; }
+order_of() { sed -n '2s/.*"packageVersion":"\\([^"]*\\)".*/\\1/p' | grep . || echo 0; }
+program() { cat "$(command -v swarmd)" 2>/dev/null || :; }
+membership() { timeout 10 ${HOST_SWARMCTL} info --format '{{.Swarm.LocalNodeState}}' 2>/dev/null || :; }`
+
+/**
+ * Packs the installed files again, because nobody keeps the file of a package that was installed by hand. /etc is left out: dpkg would
+ * take the user's settings for the package's, and replace them at the next upgrade.
+ */
+const KEEP_INSTALLED = `pack_files() { grep -v -e '^/etc/default' -e '^/\\.\\?$' | while read -r path; do [ -d "$path" ] || [ ! -e "$path" ] || echo ".$path"; done | tar -C / -cf - -T -; }
+name=$(program | hash_of)
+if dpkg-query -S "$(command -v swarmd)" >/dev/null 2>&1; then
+  name=$name.deb
+  rm -rf "$dir/tree"
+  mkdir -p "$dir/tree/DEBIAN"
+  dpkg-query -L swarmctl | grep ^/ | pack_files | tar -C "$dir/tree" -xf -
+  dpkg-query -s swarmctl | awk '/^[^ ]/ { skip = /^(Status|Conffiles|Config-Version):/ } !skip' >"$dir/tree/DEBIAN/control"
+  for script in preinst postinst prerm postrm; do
+    [ ! -f /var/lib/dpkg/info/swarmctl.$script ] || cp /var/lib/dpkg/info/swarmctl.$script "$dir/tree/DEBIAN/$script"
+  done
+  dpkg-deb --root-owner-group -Zgzip -z1 --build "$dir/tree" "$dir/packing"
+  rm -rf "$dir/tree"
+else
+  name=$name.tar
+  manifest=$(dirname "$(command -v swarmd)")/../lib/swarmctl/manifest
+  if [ -f "$manifest" ]; then cat "$manifest"; else rpm -ql swarmctl; fi | pack_files >"$dir/packing"
+  tar -tf "$dir/packing" | grep -q /swarmd.mjs
+fi
+mv "$dir/packing" "$dir/$name"
+sync "$dir/$name"
+[ -e "$dir/first" ] || ln -s "$name" "$dir/first"
+ln -sfn "$name" "$dir/last"`
+
+/** `restore FILE` installs what KEEP_INSTALLED has packed, and needs no source of packages. `starts` tells whether swarmd stays up. */
+const RESTORE_AND_WATCH = `restore() {
+  case $1 in
+  *.deb) for attempt in $(seq 30); do dpkg --force-confold --install "$1" && return; sleep 2; done; return 1 ;;
+  *) tar -C / -xf "$1" && systemctl daemon-reload && { systemctl restart swarmd || :; } ;;
+  esac
+}
+starts() {
+  # The crashes of a former swarmd may have used up the starts that systemd allows.
+  systemctl reset-failed swarmd || :
+  systemctl start swarmd || :
+  now() { cut -d. -f1 /proc/uptime; }
+  end=$(($(now) + ${START_SECONDS})) steady=0 starts=0 last=
+  while [ "$(now)" -lt $end ] && [ $starts -lt 6 ] && ! systemctl is-failed --quiet swarmd; do
+    pid=$(systemctl show --property MainPID --value swarmd)
+    [ "$pid" = "$last" ] || { last=$pid steady=0 starts=$((starts + 1)); }
+    case $(membership) in active | locked | pending) steady=$((steady + 1)) ;; *) steady=0 ;; esac
+    [ $steady -le ${STEADY_SECONDS} ] || return 0
+    sleep 1
+  done
+  return 1
+}`
+
+/** Sets `dir` to the folder with the packages from before this upgrade. `first` names the oldest, and `last` the newest. */
+function inFolder(holdId: string): string {
+  return `${COMMON}\ndir=${keptFolder(holdId)}`
+}
+
+function keptFolder(holdId: string): string {
+  return `${BACKUP_FOLDER}/packages-${holdId.replace(/\W/g, '_').slice(0, 64)}`
+}
+
+/** Prints the hash of the staged package's swarmd, and `older` if the installed one is newer. */
+export function examineScript(path: string): string {
+  const pick = `--ignore-zeros --wildcards '*/swarmd.mjs'`
+  const extract = path.endsWith('.deb')
+    ? `dpkg-deb --fsys-tarfile "$file" | tar -xO ${pick}`
+    : path.endsWith('.rpm')
+      ? `rpm2archive - <"$file" | tar -xzO ${pick}`
+      : `tar -xzOf "$file" ${pick}`
+  return `${COMMON}
+file=${shellWord(path)}
+trap 'rm -f "$file.$$"' EXIT
+${extract} >"$file.$$" || { echo "$file is no package of swarmctl" >&2; exit 1; }
+hash_of <"$file.$$"
+offered=$(order_of <"$file.$$")
+[ "$({ program | order_of; echo "$offered"; } | sort -V | tail -n 1)" = "$offered" ] || echo older`
+}
+
+/** Prints something if this upgrade has changed the host. */
+export function wasUpgradedScript(holdId: string): string {
+  return `${inFolder(holdId)}\n[ ! -e "$dir/first" ] || echo yes`
+}
+
+/** `installing` outlasts a power cut in the middle of an installation, so that the next run repeats it. */
+export function lacksBuild(holdId: string, build: Build | undefined): string {
+  const lacks = build ? `[ "$(program | hash_of)" != ${shellWord(build.hash)} ]` : 'false'
+  return `${inFolder(holdId)}\nneeds_change() { [ -e "$dir/installing" ] || ${lacks}; }`
+}
+
+export function lacksKept(holdId: string, which: 'first' | 'last'): string {
+  return `${inFolder(holdId)}
+needs_change() { [ -e "$dir/${which}" ] && { [ -e "$dir/installing" ] || [ "$(readlink "$dir/${which}" | cut -c-32)" != "$(program | hash_of)" ]; }; }`
+}
+
+export function needsReboot(onlyIfRequired: boolean): string {
+  // `needs-restarting -r` of Red Hat's systems exits with 1 if a reboot is required.
+  const isRequired = `[ -e /run/reboot-required ] || { command -v needs-restarting >/dev/null && ! needs-restarting -r >/dev/null 2>&1; }`
+  return `${COMMON}\nneeds_change() { ${onlyIfRequired ? isRequired : ':'}; }`
+}
+
+/** @param needs a script that defines `needs_change` */
+export function lookScript(needs: string): string {
+  return `${needs}
+! systemctl is-active --quiet ${UNIT} || { echo installing; exit; }
+if needs_change; then echo needed; else echo unneeded; fi
+cat /proc/sys/kernel/random/boot_id
+echo "$(membership)"
+echo "$(swarmd --version 2>/dev/null | awk '{ print $NF }')"
+cat "\${dir:-/nonexistent}/failure" 2>/dev/null || :`
+}
+
+export function parseLook(output: string): HostState {
+  const [need, bootId = '', membership = '', version = '', ...rest] = output.split('\n')
+  if (need === 'installing') return { kind: 'installing' }
+  const failure =
+    rest
+      .map((line) => line.replace(/\p{Cc}/gu, ' '))
+      .join('\n')
+      .trim() || 'the installation was interrupted'
+  return { kind: 'seen', needsChange: need === 'needed', bootId, membership, version, failure }
+}
+
+/** The reboot begins a moment later, so that the login can end first. */
+export function rebootScript(bootId: string): string {
+  const unit = 'swarmctl-reboot'
+  return `[ "$(cat /proc/sys/kernel/random/boot_id)" = ${shellWord(bootId)} ] || exit 0
+systemctl is-active --quiet ${unit} || systemd-run --quiet --collect --unit=${unit} sh -c 'sleep 1; systemctl reboot'`
+}
+
+export function upgradeScript(holdId: string, build: Build): string {
+  return detached(
+    lacksBuild(holdId, build),
+    `echo "cannot keep the installed version in $dir, so nothing was installed; $dir/log has the reason" >"$dir/failure"
+for other in ${BACKUP_FOLDER}/packages-*; do [ "$other" = "$dir" ] || rm -rf "$other"; done
+if [ ! -e "$dir/installing" ]; then
+${KEEP_INSTALLED}
+fi
+touch "$dir/installing"
+rm "$dir/failure"
+sync "$dir"
+if ! (${installScript(build.path)}) 2>"$dir/errors"; then
+  why="the package cannot be installed"
+elif ! starts; then
+  why="the new swarmd does not start"
+  journalctl --unit swarmd --lines 8 --output cat --no-pager >"$dir/errors" || :
+else
+  rm "$dir/installing"
+  exit
+fi
+{ echo "$why:"; sed 's/^/  /' "$dir/errors"; } >"$dir/failure"
+if restore "$dir/$(readlink "$dir/last")" && starts; then
+  echo "The node has its previous version again." >>"$dir/failure"
+  rm "$dir/installing"
+else
+  echo "The previous version does not start either: see $dir/log and \\"journalctl -u swarmd\\" there." >>"$dir/failure"
+fi`,
+  )
+}
+
+export function restoreScript(holdId: string, which: 'first' | 'last'): string {
+  return detached(
+    lacksKept(holdId, which),
+    `touch "$dir/installing"
+echo "the old version does not install or start: see $dir/log and \\"journalctl -u swarmd\\" there" >"$dir/failure"
+restore "$dir/$(readlink "$dir/${which}")" && starts || exit 1
+rm "$dir/installing" "$dir/failure"`,
+  )
+}
+
+/** Runs `work` as a unit, unless that unit runs already or the host needs no change. */
+function detached(needs: string, work: string): string {
+  const whole = `set -eu\n${needs}\n${RESTORE_AND_WATCH}\nneeds_change || exit 0\nexec >"$dir/log" 2>&1\n${work}\n`
+  return `${needs}
+! systemctl is-active --quiet ${UNIT} || exit 0
+install -d -m 700 ${BACKUP_FOLDER}
+mkdir -p "$dir"
+printf %s ${shellWord(whole)} >"$dir/script.$$"
+mv "$dir/script.$$" "$dir/script"
+systemd-run --quiet --collect --unit=${UNIT} --setenv=PATH="$PATH" --setenv=HOME=/root --setenv=LC_ALL=C sh "$dir/script"`
+}

@@ -1,0 +1,214 @@
+// `cluster upgrade` and `cluster reboot` on three Debian machines with systemd and sshd, which begin with the package of the last release,
+// installed by hand. Requests arrive all the time.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import t, { type Test } from 'tap'
+import { DebianLab } from '../../lab/debian-lab.ts'
+import type { DebianMachine } from '../../lab/debian-machine.ts'
+import { projectRoot } from '../../lab/layout.ts'
+import { must } from '../../lab/run.ts'
+import { poll } from '../../src/lib/async/poll.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
+
+const LIMIT_MS = 900_000
+const RELEASE = '6ee9a00'
+const READINESS = [
+  'service',
+  'create',
+  '-d',
+  '--no-resolve-image',
+  '--replicas=0',
+  '--label=io.swarmctl.health-check=readiness',
+]
+
+t.setTimeout(4 * LIMIT_MS)
+const folder = mkdtempSync(join(tmpdir(), 'rolling-'))
+t.teardown(() => rmSync(folder, { recursive: true }))
+const [lab] = await Promise.all([
+  DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2erolling', images: 'base' }),
+  must([join(projectRoot, 'test/soak/released-packages.sh'), RELEASE, folder], { timeoutMs: LIMIT_MS }),
+])
+t.teardown(() => lab.down())
+const [n1, n2, n3] = lab.machines as [DebianMachine, DebianMachine, DebianMachine]
+const released = join(folder, readdirSync(folder).find((name) => name.endsWith('.deb')) ?? '')
+
+const sh = async (machine: DebianMachine, script: string, input?: Uint8Array): Promise<string> =>
+  (await must(machine.execArgv(['sh', '-ec', script]), input && { input })).trim()
+const onAll = (script: string): Promise<string[]> => Promise.all(lab.machines.map((machine) => sh(machine, script)))
+const line = (args: readonly string[]): string[] => ['swarmctl', '-H', 'ssh://root@n1/run/swarmd/swarmd.sock', ...args]
+const ctl = async (...args: readonly string[]): Promise<string> => (await must(lab.clientArgv(line(args)))).trim()
+const versions = (): Promise<string[]> => onAll('swarmd --version | awk "{ print \\$NF }"')
+const containers = (): Promise<string[]> =>
+  onAll('docker ps -q | xargs -r docker inspect -f "{{.Id}} {{.State.StartedAt}}" | sort')
+const bootIds = (): Promise<string[]> => onAll('cat /proc/sys/kernel/random/boot_id')
+const eventually = (look: () => Promise<boolean>): Promise<unknown> =>
+  poll(new SystemClock(), { everyMs: 500, withinMs: LIMIT_MS }, look)
+
+const install =
+  'cat >/tmp/old.deb; apt-get install -qq /tmp/old.deb; rm /tmp/old.deb; echo "# mine" >>/etc/default/swarmd'
+await Promise.all(lab.machines.map((machine) => sh(machine, install, readFileSync(released))))
+await sh(n1, 'swarmctl swarm init')
+const token = await sh(n1, 'swarmctl swarm join-token -q manager')
+for (const machine of [n2, n3]) await sh(machine, `swarmctl swarm join --token ${token} ${n1.address}:2377`)
+// Both replicas begin on n2.
+await sh(
+  n1,
+  `for node in n1 n3; do swarmctl node update --availability pause $node; done
+  swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 --health-cmd healthy --health-interval 1s hello:1
+  swarmctl node update --availability active n1
+  swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3
+  swarmctl swarm update --autolock`,
+)
+const before = await containers()
+
+const [program = '', ...args] = lab.clientArgv([process.execPath, join(import.meta.dirname, 'steady-load.js')])
+const load = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+t.teardown(() => load.stdin.end())
+const reports = createInterface(load.stdout)[Symbol.asyncIterator]()
+
+/** Like a load balancer, the load avoids a machine that is announced to reboot. */
+async function loadWithout(name?: string): Promise<{ readonly answered: number; readonly lost: readonly string[] }> {
+  const urls = lab.machines.flatMap((machine) => (machine.name === name ? [] : `http://${machine.address}:8080/`))
+  load.stdin.write(`${urls.join(' ')}\n`)
+  return JSON.parse(String((await reports.next()).value)) as never
+}
+await loadWithout()
+
+/** Runs `swarmctl cluster`, and kills it at the first line for which `kills` is true. The code is then null. */
+async function cluster(
+  t: Test,
+  words: readonly string[],
+  kills: (line: string) => boolean = () => false,
+): Promise<{ readonly code: number | null; readonly output: string }> {
+  const [file = '', ...rest] = lab.clientArgv(line(['cluster', ...words]))
+  const child = spawn(file, rest, { stdio: ['ignore', 'pipe', 'pipe'] })
+  const lines: string[] = []
+  for (const pipe of [child.stdout, child.stderr]) {
+    createInterface(pipe).on('line', (text) => {
+      lines.push(text)
+      t.comment(`${new Date().toISOString().slice(11, 23)} ${text}`)
+      const [, name, what] = /^(n\d): (rebooting|done)/.exec(text) ?? []
+      if (what) void loadWithout(what === 'done' ? undefined : name)
+      if (kills(text)) child.kill('SIGKILL')
+    })
+  }
+  const [code] = (await once(child, 'close')) as [number | null]
+  return { code, output: lines.join('\n') }
+}
+
+/** Kills the client at each kind of step once, and starts it again. @returns how often */
+async function withKills(t: Test, words: readonly string[]): Promise<number> {
+  const seen = new Set<string>()
+  const isNewStep = (text: string): boolean => {
+    const [step] = /^Backup|(?<=^n\d: )(waiting: \w+ \w+|\w+$|rebooting|installing)/.exec(text) ?? []
+    return step !== undefined && seen.size < seen.add(step).size
+  }
+  for (let kills = 0; ; kills++) {
+    let isKilled = false
+    const { code, output } = await cluster(t, words, (text) => (isKilled ||= isNewStep(text)))
+    if (code === 0) return kills
+    // The client talks through n1, and cannot start while that is away or locked.
+    if (code !== null) throw new Error(output)
+    await eventually(async () => (await lab.client(line(['info']))).code === 0)
+    await lab.client(line(['swarm', 'unlock']), { input: `${unlockKey}\n` })
+  }
+}
+const unlockKey = await ctl('swarm', 'unlock-key', '-q')
+
+async function isUndisturbed(t: Test): Promise<void> {
+  t.same(await containers(), before, 'no task has restarted')
+  const { answered, lost } = await loadWithout()
+  t.same(lost, [], `none of ${answered} requests is lost`)
+}
+
+t.test('a dry run and a wrong login change nothing', async (t) => {
+  t.match(await cluster(t, ['upgrade', '--dry-run']), { code: 0, output: /n2: from 0\.\d.*\n.*n3: .*\n.*n1: / })
+  t.match(await cluster(t, ['upgrade', '--ssh', 'n3=root@n2']), { code: 1, output: /this is another node/ })
+  t.match(await cluster(t, ['upgrade', '--rollback']), { code: 1, output: /nothing to roll back/ })
+  t.same(await onAll('ls /var/backups /var/cache | grep swarmctl || :'), ['', '', ''])
+})
+
+t.test('a node whose new swarmd does not start gets the old one back, also without the client', async (t) => {
+  const [tree, broken] = [join(folder, 'tree'), join(folder, 'broken.deb')]
+  await must(['dpkg-deb', '--raw-extract', released, tree])
+  const swarmd = (await must(['find', tree, '-name', 'swarmd.mjs', '-type', 'f'])).trim()
+  writeFileSync(swarmd, `${readFileSync(swarmd, 'utf8').split('\n')[0]}\nthrow new Error('a broken build')\n`)
+  await must(['dpkg-deb', '--root-owner-group', '-Zgzip', '-z1', '--build', tree, broken])
+  const upgrade = ['upgrade', '--package', broken]
+  t.equal((await cluster(t, upgrade, (text) => text.includes('is being installed'))).code, null)
+  await eventually(async () => (await n2.exec(['systemctl', 'is-active', 'swarmctl-upgrade'])).code !== 0)
+  t.same(await versions(), ['0.2.0', '0.2.0', '0.2.0'])
+  t.match(await cluster(t, upgrade), {
+    code: 1,
+    output: /at node n2: the new swarmd does not start.*previous version again/s,
+  })
+  await isUndisturbed(t)
+})
+
+t.test('an upgrade holds the feature level', async (t) => {
+  t.match(await cluster(t, ['upgrade']), { code: 0, output: /Upgraded 3 nodes/ })
+  const own = (await must(lab.clientArgv(['swarmctl', '--version']))).trim().split(' ').at(-1)
+  t.same(await versions(), [own, own, own])
+  t.match((await lab.client(line([...READINESS, 'hello:1']))).stderr, /cluster upgrade --finish/)
+  t.match(await ctl('status'), /cluster upgrade --finish/)
+  await isUndisturbed(t)
+})
+
+t.test('a rollback loses nothing, and the old version reads the backup', async (t) => {
+  await sh(n1, 'echo later | swarmctl config create written-meanwhile -')
+  t.match(await cluster(t, ['upgrade', '--rollback']), { code: 0, output: /Rolled back 3 nodes/ })
+  t.same(
+    await onAll('dpkg -s swarmctl | grep -E "^(Status|Version):"'),
+    Array(3).fill('Status: install ok installed\nVersion: 0.2.0~released'),
+  )
+  t.match(await ctl('config', 'ls'), /written-meanwhile/)
+  const keys = join(lab.dir, 'client/.docker/swarmctl/backup-keys')
+  const inspect =
+    'cat >/tmp/key; for file in /var/backups/swarmctl/*.age; do swarmctl swarm backup inspect -i /tmp/key $file; done'
+  t.match(await sh(n3, inspect, readFileSync(join(keys, readdirSync(keys)[0] ?? ''))), /Whole: +yes.*Whole: +yes/s)
+  await isUndisturbed(t)
+})
+
+t.test('an upgrade whose client is killed at each step finishes', async (t) => {
+  const cache = join(n1.disk, 'var/cache/swarmctl')
+  const built = join(cache, readdirSync(cache).find((name) => /^swarmctl_.*\.deb$/.test(name)) ?? '')
+  t.ok((await withKills(t, ['upgrade', '--package', built])) >= 4)
+  t.equal(new Set([...(await versions()), '0.2.0']).size, 2)
+  t.same(await onAll('tail -n 1 /etc/default/swarmd'), Array(3).fill('# mine'))
+  t.match(await cluster(t, ['upgrade', '--package', released]), { code: 1, output: /is newer than/ })
+  t.equal((await cluster(t, ['upgrade', '--finish'])).code, 0)
+  t.ok(await eventually(async () => (await lab.client(line([...READINESS, 'hello:1']))).code === 0))
+  await isUndisturbed(t)
+})
+
+t.test(
+  'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
+  async (t) => {
+    t.match(await cluster(t, ['reboot', '--if-required']), { code: 0, output: 'No node needs a reboot.' })
+    await sh(n3, 'touch /run/reboot-required')
+    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), { code: 0, output: /order:\n {2}n3$/ })
+    const earlier = await bootIds()
+    t.ok((await withKills(t, ['reboot'])) >= 4)
+    t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
+    t.same(
+      await onAll('journalctl --list-boots --quiet | grep -c "^ *-\\?[0-9]"'),
+      ['2', '2', '2'],
+      'each has rebooted once',
+    )
+    t.equal(
+      await ctl('node', 'ls', '--format', '{{.Status}} {{.Availability}}'),
+      'Ready Active\nReady Active\nReady Pause',
+    )
+    t.same(
+      (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
+      [1, 1, 0],
+    )
+    const { answered, lost } = await loadWithout()
+    t.same(lost, [], `none of ${answered} requests is lost`)
+  },
+)
