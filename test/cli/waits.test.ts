@@ -82,6 +82,7 @@ const FROZEN = /the daemon at unix:\S+ has not answered for 2m0s: it is frozen/
 
 /** These send no request before they have read a file of their own, or none at all. `dial-stdio` leaves the limits to its client. */
 const WITHOUT_REQUEST = [
+  'cluster create',
   'completion',
   'context import',
   'route import',
