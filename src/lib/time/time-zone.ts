@@ -18,6 +18,12 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
+/** The time zone of this machine. */
+export function localZone(): string {
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions()
+  return timeZone && isTimeZone(timeZone) ? timeZone : 'UTC'
+}
+
 /** How far the zone's clocks are ahead of UTC at that moment. */
 export function offsetMs(zone: string, atMs: number): number {
   if (zone === 'UTC') return 0

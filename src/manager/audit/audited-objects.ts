@@ -191,7 +191,7 @@ type Values = Readonly<Record<string, string>>
 function newValues(before: StoreObject | undefined, after: StoreObject | undefined): Values | undefined {
   const kind = (after ?? before)?.kind
   if (kind === 'stack') return exceptionValues(flagsOf(before), flagsOf(after))
-  if (!after || (!before && kind !== 'user')) return undefined
+  if (!after || (!before && kind !== 'user' && !(after.kind === 'volume' && after.restore))) return undefined
   const old = before ? listed(before) : {}
   const changed = Object.entries(listed(after)).filter(([name, value]) => value !== old[name])
   if (after.kind === 'user') changed.push(...contextChange(before?.kind === 'user' ? before : undefined, after))
@@ -204,6 +204,7 @@ function listed(object: StoreObject): Values {
     return { role, stacks: typeof stacks === 'object' ? stacks.join() : '*', logs: String(logs === true) }
   }
   if (object.kind === 'node') return { Role: object.spec.Role ?? '', Availability: object.spec.Availability ?? '' }
+  if (object.kind === 'volume') return { Snapshot: object.restore?.snapshotId ?? '' }
   if (object.kind !== 'service') return {}
   const { TaskTemplate, Mode } = object.spec
   return { Image: TaskTemplate?.ContainerSpec?.Image ?? '', Replicas: String(Mode?.Replicated?.Replicas ?? '') }

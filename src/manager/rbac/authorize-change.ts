@@ -12,6 +12,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { authorizeRestore, changesOnlyRestore } from './authorize-restore.ts'
 import { requireAction } from './require-action.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkViolations, payloadViolations } from './rules/object-rules.ts'
@@ -25,7 +26,7 @@ export interface Asker {
   readonly rights: Rights
 }
 
-/** The kinds of objects that a stack consists of. Apart from releases and revisions, only admins may change other kinds. */
+/** The kinds of objects that a stack consists of. Apart from releases, revisions and restores, only admins may change other kinds. */
 type StackObject = Service | Network | Secret | Config
 
 /** The parts of an object that the rules read. */
@@ -51,6 +52,11 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
       if (isOfHistory(change.object)) {
         authorizeHistory(view, asker, change.kind, change.object)
         return change.object.stack
+      }
+      const volume = change.object.kind === 'volume' ? change.object : undefined
+      if (volume && changesOnlyRestore(volume, view.get('volume', volume.id))) {
+        requireAction(asker.caller, asker.rights, 'deploy')
+        return authorizeRestore(view, asker.rights, volume, change.kind === 'create')
       }
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined

@@ -77,9 +77,9 @@ export function redactedAnswer<T>(view: StoreView, answer: T, about?: Service): 
 }
 
 /** Runs a check that needs all objects, and removes the names of hidden objects from its error. */
-export function checkInWhole(view: StoreView, check: (whole: StoreView) => void): void {
+export function checkInWhole<T>(view: StoreView, check: (whole: StoreView) => T): T {
   try {
-    check(wholeView(view))
+    return check(wholeView(view))
   } catch (error) {
     if (!isScoped(view) || !(error instanceof CodedError)) throw error
     throw new CodedError(error.code, redactedText(view, error.message))

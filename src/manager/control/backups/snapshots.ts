@@ -2,14 +2,19 @@
 
 import type { SnapshotJson } from '../../../api/backups/json.ts'
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
+import { ADMIN } from '../../../api/rbac/rights.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { listSnapshots } from '../../backups/list-snapshots.ts'
 import { requireRepository } from '../../backups/repository.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
 import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
+import { mayReadSnapshot } from './snapshot-rights.ts'
 
 /** The oldest comes first. @param name a stack or volume; empty: all snapshots */
 export async function snapshotsJson(context: MaintenanceContext, name: string): Promise<readonly SnapshotJson[]> {
-  const all = await listSnapshots(context, requireRepository(context.view))
+  const view = wholeView(context.view)
+  const listed = await listSnapshots({ ...context, view }, requireRepository(view))
+  const all = listed.filter((snapshot) => mayReadSnapshot(context.rights ?? ADMIN, snapshot))
   return (name === '' ? all : named(all, name)).map(snapshotJson)
 }
 

@@ -33,7 +33,7 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
     leaderRoute('GET', '/swarmd/backups/runs', FOR_ADMINS, async (call, { view }) =>
       sendJson(call, 200, runsJson(view)),
     ),
-    leaderRoute('GET', '/swarmd/backups/snapshots', FOR_ADMINS, async (call, state) =>
+    leaderRoute('GET', '/swarmd/backups/snapshots', { action: 'deploy', object: 'backup' }, async (call, state) =>
       sendJson(call, 200, await snapshotsJson(maintenanceOf(server, state, call), parameter(call, 'name'))),
     ),
   ]

@@ -1,0 +1,168 @@
+// `swarmctl backup restore` asks the managers to restore volumes, and shows the progress. The restore goes on without the client.
+
+import type {
+  RestoredVolumeJson,
+  RestoreJson,
+  RestoreRequest,
+  RestoreStopJson,
+} from '../../../api/backups/restore-json.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { parseTime, sleep } from '../../../lib/time/clock.ts'
+import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
+import { isTimeZone, localZone } from '../../../lib/time/time-zone.ts'
+import type { Command, Context } from '../../command.ts'
+import { RetryingReader } from '../../docker/retrying-reader.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { type Flags, noWaitFlag, switchType, textType } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { ProgressDisplay } from '../../output/progress-display.ts'
+import { transferText } from '../volume/transfers.ts'
+import { askBackups } from './ask-backups.ts'
+import { parseMoment } from './parse-moment.ts'
+
+const POLL_MS = 300
+/** The command waits this long for the tasks to start again. It succeeds even if they do not. */
+const START_WITHIN_MS = 30_000
+/** The replaced data gets its record a moment after the restore, and a node that is down reports none. */
+const KEPT_WITHIN_MS = 2_000
+/** An election and a restart of the daemon must not end the wait. */
+const UNREACHABLE_MS = 60_000
+
+async function restore(context: Context, flags: Flags, [Name = '']: readonly string[]): Promise<void> {
+  const { stdout, clock, environment } = context
+  const named = { Name, IsStack: flags.on('stack') }
+  if (flags.on('stop')) return stop(context, flags, named)
+  const [at, To] = [flags.text('at'), flags.text('to')]
+  if (flags.changed('to') && !To) throw new CliError('--to needs the name of a new volume')
+  const zone = environment.TZ && isTimeZone(environment.TZ) ? environment.TZ : localZone()
+  const moment = flags.changed('at') ? parseMoment(at, clock.wallMs(), zone) : {}
+  const body: RestoreRequest = {
+    ...named,
+    ...moment,
+    ...(To && { To }),
+    Force: flags.on('force'),
+    DryRun: flags.on('dry-run'),
+  }
+  const { State, Volumes, Notes } = await askBackups<RestoreJson>(context, 'POST', 'restores/create', { body })
+  for (const { Name: volume, Snapshot, TakenAt, SizeBytes } of Volumes) {
+    const age = humanDuration(clock.wallMs() - parseTime(TakenAt)).toLowerCase()
+    const time = `${TakenAt.slice(0, 19)}Z (${age} ago)`
+    stdout.write(`${volume} gets the snapshot ${Snapshot.slice(0, 8)} of ${time}, ${bytesSize(SizeBytes)}.\n`)
+  }
+  for (const note of Notes) stdout.write(`${note}\n`)
+  if (State === 'done') {
+    stdout.write(`That restore is done already, so nothing was changed.${To ? '' : ' --force repeats it.'}\n`)
+    return
+  }
+  if (State === 'running') stdout.write('That restore is under way already.\n')
+  if (flags.on('dry-run') || flags.on('detach')) return
+  const restored = await follow(context, Volumes, `${PROGRAM} backup restore --stop ${To || Name}`)
+  for (const { Name: volume, Node, Restored, Starting } of restored) {
+    const undo = Restored?.KeptAs
+      ? ` Its former data is kept: after scaling its services to 0, \`${PROGRAM} volume use ${Restored.KeptAs}\` goes back to it.`
+      : ''
+    const late = Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
+    stdout.write(`${volume} is restored on node ${Node}.${undo}${late}\n`)
+  }
+}
+
+async function stop(context: Context, flags: Flags, body: RestoreRequest): Promise<void> {
+  const other = ['at', 'to', 'force', 'dry-run'].find((name) => flags.changed(name))
+  if (other) throw new CliError(`--stop takes only the name of a volume or stack, and no --${other}`)
+  const { Stopped } = await askBackups<RestoreStopJson>(context, 'POST', 'restores/stop', { body })
+  context.stdout.write(
+    Stopped.length > 0
+      ? `Stopped the restore of ${Stopped.join(', ')}.\n`
+      : `No restore of ${body.Name} is under way.\n`,
+  )
+}
+
+/** Returns the restored volumes; none if the user has interrupted the wait. */
+async function follow(
+  context: Context,
+  wanted: readonly RestoredVolumeJson[],
+  stopCommand: string,
+): Promise<readonly VolumeJson[]> {
+  const { clock } = context
+  const client = await context.client()
+  const reader = new RetryingReader(clock, UNREACHABLE_MS)
+  const display = new ProgressDisplay(context.stdout)
+  const interrupted = context.interrupted()
+  const noProgress = new NoProgressTimer()
+  const goesOn = `The cluster keeps trying; \`${stopCommand}\` ends that.`
+  const query = { filters: JSON.stringify({ name: wanted.map(({ Name }) => Name.slice(Name.indexOf('/') + 1)) }) }
+  let doneMs: number | undefined
+  for (; !interrupted.aborted; await sleep(clock, POLL_MS, interrupted)) {
+    const listed = await reader.read(() => client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query }))
+    if (!listed) continue
+    requireNoFailure(wanted, listed, goesOn)
+    const volumes = wanted.map((one) => current(one, listed))
+    const actions = volumes.map(actionOf)
+    for (const [at, action] of actions.entries()) if (action) display.update({ id: wanted[at]!.Name, action })
+    if (volumes.every(({ Restore }) => !Restore)) {
+      doneMs ??= clock.nowMs()
+      const waitMs = ({ Starting, Restored }: VolumeJson): number =>
+        Starting ? START_WITHIN_MS : Restored?.KeptAs ? 0 : KEPT_WITHIN_MS
+      if (clock.nowMs() - doneMs >= Math.max(...volumes.map(waitMs))) return volumes
+    }
+    const progress = volumes.map(({ Restore, Transfer }) => `${Restore?.Status} ${Transfer?.Bytes}`).join()
+    if (noProgress.lastedMs(progress, clock.nowMs()) >= NO_PROGRESS_MS)
+      throw new CliError(`the restore has not ended, but ${noProgressText(NO_PROGRESS_MS)}\n${goesOn}`)
+  }
+  display.message('Operation continuing in background.')
+  return []
+}
+
+function requireNoFailure(wanted: readonly RestoredVolumeJson[], listed: readonly VolumeJson[], goesOn: string): void {
+  const failed = listed.find(({ ID, Problem }) => Problem?.Action === 'restore' && wanted.some((one) => one.ID === ID))
+  if (failed) throw new CliError(`${failed.Problem?.Message}\n${failed.Restore ? goesOn : 'No data was replaced.'}`)
+}
+
+/** @throws {CliError} if the volume's restore was stopped */
+function current({ ID, RestoreID, Name }: RestoredVolumeJson, listed: readonly VolumeJson[]): VolumeJson {
+  const volume = listed.find((one) => one.ID === ID)
+  if (volume && [volume.Restore?.ID, volume.Restored?.ID].includes(RestoreID)) return volume
+  throw new CliError(`the restore of ${Name} was stopped`)
+}
+
+function actionOf({ Restore, Transfer, Starting }: VolumeJson): string | undefined {
+  if (!Restore) return Starting && 'starting its tasks'
+  const hasBytes = Restore.Phase === 'downloading' && Transfer !== undefined && Transfer.Bytes > 0
+  return `${Restore.Status}${hasBytes ? `: ${transferText(Transfer)}` : ''}`
+}
+
+export const restoreCommand: Command = {
+  name: 'restore',
+  usage: '[OPTIONS] STACK|[NODE/]VOLUME',
+  summary: 'Bring back the data of a volume or stack, and keep the data that it replaces',
+  examples: `  # Download while the service runs, then stop it, switch, and start it again
+  ${PROGRAM} backup restore shop_data --at '2 hours ago'
+
+  # All volumes of a stack, from one run
+  ${PROGRAM} backup restore shop --at '2026-03-01 14:30'
+
+  # Look at old data without touching a service
+  ${PROGRAM} backup restore shop_data --at yesterday --to shop_yesterday`,
+  flags: [
+    {
+      name: 'at',
+      type: textType,
+      help: 'Take the last backup up to this time or age, or the snapshot with this ID',
+      shownDefault: 'latest',
+    },
+    noWaitFlag('the restore'),
+    { name: 'dry-run', type: switchType, help: 'Only show which snapshots would be taken' },
+    {
+      name: 'force',
+      type: switchType,
+      help: 'Restore again what was restored from the same snapshot within the last hour',
+    },
+    { name: 'stack', type: switchType, help: 'Restore the stack, if a volume has the same name' },
+    { name: 'stop', type: switchType, help: 'Stop the restore that is under way' },
+    { name: 'to', type: textType, help: 'Restore into a new volume of this name' },
+  ],
+  operands: { min: 1, max: 1 },
+  completeOperand: 'stack',
+  run: restore,
+}

@@ -1,0 +1,177 @@
+// Chooses the snapshots for `swarmctl backup restore`. They all come from one run, and none is later than the wanted time. Pure.
+
+import type { Volume } from '../../api/objects.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { someOf } from '../../lib/text/some-of.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeName, toSecond, volumeReference } from '../volumes/volume-texts.ts'
+import { isKept } from '../volumes/volume-users.ts'
+import { coverageOf } from './coverage.ts'
+import { type Match, matchSnapshots, stacksOf, type VolumeSnapshot } from './match-snapshots.ts'
+
+const MAX_NAMED = 5
+
+export interface Wanted {
+  /** a stack, a volume, or `node/volume` */
+  readonly name: string
+  readonly isStack: boolean
+  /** Infinity: the latest snapshot */
+  readonly untilMs: number
+  /** the beginning of a snapshot's id; empty: `untilMs` decides */
+  readonly idPrefix: string
+  /** The data goes into a new volume, so no other volume comes back with it. */
+  readonly isBeside: boolean
+}
+
+export interface Choice {
+  readonly matches: readonly Match[]
+  readonly notes: readonly string[]
+}
+
+/**
+ * @param snapshots the oldest first
+ * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS, CONFLICT, INVALID_PARAMETER
+ */
+export function chooseSnapshots(view: StoreView, snapshots: readonly VolumeSnapshot[], wanted: Wanted): Choice {
+  const { name, isBeside } = wanted
+  const runs = [...groupBy(snapshots, ({ runId }) => runId).values()].map((run) => matchSnapshots(view, run)).reverse()
+  const ofVolume = (match: Match): boolean => !wanted.isStack && isOfVolume(view, match, name)
+  const ofStack = (match: Match): boolean => isOfStack(view, match, name)
+  const [isVolume, isStack] = [ofVolume, ofStack].map((test) => runs.some((run) => run.some(test)))
+  if (!isVolume && !isStack)
+    throw new CodedError(
+      'NO_SUCH_OBJECT',
+      `no snapshot belongs to a ${wanted.isStack ? 'stack' : 'stack or volume'} named ${name}: see \`swarmctl backup ls\``,
+    )
+  if (isVolume && isStack)
+    throw new CodedError('AMBIGUOUS', `${name} is a stack and a volume: use --stack, or write NODE/${name}`)
+  if (isStack && isBeside) throw new CodedError('INVALID_PARAMETER', `--to takes one volume, and ${name} is a stack`)
+  const own = runs.map((run) => run.filter(isStack ? ofStack : ofVolume))
+  const { at, notes } = chooseRun(view, own, wanted)
+  // An id selects one replica's volume, or the run of a whole stack.
+  const chosen = own[at]!.filter(({ snapshot }) => isStack || snapshot.id.startsWith(wanted.idPrefix))
+  if (isBeside) return { matches: [onlyOne(view, chosen, name)], notes }
+  const together = runs[at]!.filter(({ snapshot }) =>
+    chosen.some((one) => one.snapshot.timeMs === snapshot.timeMs && one.snapshot.node === snapshot.node),
+  )
+  const homeless = together.filter((match) => isHomeless(view, match))
+  const matches = together.filter((match) => !homeless.includes(match))
+  if (!chosen.some((match) => matches.includes(match))) throw new CodedError('CONFLICT', homelessText(chosen[0]!))
+  const added = matches.filter((match) => !chosen.includes(match))
+  const isWhole = isStack || wanted.idPrefix === ''
+  const left = isWhole ? unmatched(view, matches, own[at + 1] ?? [], isStack ? ofStack : ofVolume) : []
+  return {
+    matches: matches.toSorted((a, b) => compareText(labelOf(view, a), labelOf(view, b))),
+    notes: [
+      ...notes,
+      ...added.map((match) => `${labelOf(view, match)} was read at the same moment, and comes back too.`),
+      ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match)}.`),
+      ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
+    ],
+  }
+}
+
+export function labelOf(view: StoreView, { volume, snapshot }: Match): string {
+  return volume && view.get('node', volume.nodeId) ? volumeReference(view, volume) : snapshot.name
+}
+
+/** @param name `volume` or `node/volume` */
+export function isNamed(view: StoreView, { spec, nodeId }: Volume, name: string): boolean {
+  return ['', `${nodeName(view, nodeId)}/`, `${nodeId}/`].some((prefix) => name === prefix + spec.Name)
+}
+
+function isOfVolume(view: StoreView, { snapshot, volume }: Match, name: string): boolean {
+  if (volume) return isNamed(view, volume, name)
+  return name === snapshot.name || name === `${snapshot.node}/${snapshot.name}`
+}
+
+function isOfStack(view: StoreView, { snapshot, volume }: Match, name: string): boolean {
+  return volume ? stacksOf(view, volume).includes(name) : snapshot.stack === name
+}
+
+/** @param runs the wanted snapshots of each run, the newest run first */
+function chooseRun(
+  view: StoreView,
+  runs: readonly (readonly Match[])[],
+  { name, untilMs, idPrefix, isBeside }: Wanted,
+): { readonly at: number; readonly notes: readonly string[] } {
+  if (idPrefix !== '') {
+    const found = runs.flatMap((run, at) =>
+      run.filter(({ snapshot }) => snapshot.id.startsWith(idPrefix)).map(() => at),
+    )
+    if (found.length > 1)
+      throw new CodedError('AMBIGUOUS', `several snapshots begin with ${idPrefix}: give more digits`)
+    if (found[0] !== undefined) return { at: found[0], notes: [] }
+    throw new CodedError('NO_SUCH_OBJECT', `${name} has no snapshot ${idPrefix}: see \`swarmctl backup ls ${name}\``)
+  }
+  const early = runs.flatMap((run, at) =>
+    run.length > 0 && run.every(({ snapshot }) => snapshot.timeMs <= untilMs) ? [at] : [],
+  )
+  const [latest] = early
+  if (latest === undefined) {
+    const oldest = runs.findLast((run) => run.length > 0)!
+    throw new CodedError(
+      'NO_SUCH_OBJECT',
+      `${name} has no backup from ${timeText(untilMs)} or earlier: its oldest is from ${timeOf(oldest)}`,
+    )
+  }
+  const lackedBy = (at: number): readonly string[] => (isBeside ? [] : lacking(view, runs[at]!, runs.slice(at + 1)))
+  const at = early.find((one) => lackedBy(one).length === 0)!
+  const note = `The run of ${timeOf(runs[latest]!)} lacks ${someOf(lackedBy(latest), MAX_NAMED)}, so an earlier one is taken.`
+  return { at, notes: at === latest ? [] : [note] }
+}
+
+/** The volumes that a run should have stored, because an earlier run has, and that are still backed up. */
+function lacking(view: StoreView, run: readonly Match[], earlier: readonly (readonly Match[])[]): readonly string[] {
+  const known = new Set(earlier.flat().flatMap(({ volume }) => volume ?? []))
+  return [...known]
+    .filter((volume) => !run.some((match) => match.volume === volume) && coverageOf(view, volume).kind === 'due')
+    .map((volume) => volumeReference(view, volume))
+}
+
+/** The wanted volumes that get no snapshot: those of the cluster, and removed ones that the run before has stored. */
+function unmatched(
+  view: StoreView,
+  matches: readonly Match[],
+  before: readonly Match[],
+  isWanted: (match: Match) => boolean,
+): readonly string[] {
+  const { snapshot } = matches[0]!
+  const present = view
+    .list('volume')
+    .filter((volume) => !isKept(volume) && volume.storage !== 'shared' && isWanted({ snapshot, volume }))
+    .filter((volume) => !matches.some((match) => match.volume === volume))
+  const removed = before
+    .flatMap((match) => (match.volume ? [] : match.snapshot.name))
+    .filter((name) => !matches.some((match) => match.snapshot.name === name))
+  return [...present.map((volume) => volumeReference(view, volume)), ...new Set(removed)].sort(compareText)
+}
+
+/** Whether the snapshot's volume is gone, and other data has its name now. */
+function isHomeless(view: StoreView, { snapshot, volume }: Match): boolean {
+  return !volume && view.volumesNamed(snapshot.name).length > 0
+}
+
+function homelessText({ snapshot: { id, name, node } }: Match): string {
+  return `the volume ${name} of node ${node} is gone, and other data has its name: \`swarmctl backup restore ${name} --at ${id.slice(0, 8)} --to NAME\` restores it beside that`
+}
+
+function onlyOne(view: StoreView, matches: readonly Match[], name: string): Match {
+  if (matches.length === 1) return matches[0]!
+  const names = matches.map((match) => (match.volume ? labelOf(view, match) : `${match.snapshot.node}/${name}`))
+  throw new CodedError(
+    'AMBIGUOUS',
+    `${matches.length} nodes have a volume ${name}: name one of ${someOf(names.sort(compareText), MAX_NAMED)}`,
+  )
+}
+
+function timeOf(run: readonly Match[]): string {
+  return timeText(Math.max(...run.map(({ snapshot }) => snapshot.timeMs)))
+}
+
+function timeText(wallMs: number): string {
+  return toSecond(formatTime(wallMs))
+}

@@ -1,0 +1,267 @@
+// Begins and stops restores. A request only writes the volumes' records; manager/volumes/restore-step.ts does the rest.
+
+import type { RestoreJson, RestoreRequest, RestoreStopJson } from '../../../api/backups/restore-json.ts'
+import { isVolumeName } from '../../../api/data-mounts.ts'
+import type { Volume } from '../../../api/objects.ts'
+import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
+import type { Labels } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
+import type { VolumeRestore } from '../../../api/volumes/restore.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { formatTime, parseTime } from '../../../lib/time/clock.ts'
+import { chooseSnapshots, isNamed, labelOf, type Wanted } from '../../backups/choose-snapshots.ts'
+import { listSnapshots } from '../../backups/list-snapshots.ts'
+import { type Match, stacksOf, type VolumeSnapshot } from '../../backups/match-snapshots.ts'
+import { requireRepository } from '../../backups/repository.ts'
+import { ageMs } from '../../loop/waits.ts'
+import { settingViolations } from '../../rbac/rules/label-rules.ts'
+import { isVisible } from '../../rbac/scope.ts'
+import { checkInWhole, redactedAnswer, wholeView } from '../../rbac/scoped-view.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { Change, StoreView } from '../../store/types.ts'
+import { isGlobal } from '../../tasks/service-settings.ts'
+import { isDown } from '../../tasks/slots.ts'
+import { newVolume, updated } from '../../volumes/binding.ts'
+import { isContested } from '../../volumes/lines.ts'
+import { downloadObstacle } from '../../volumes/restore-places.ts'
+import { cancelRestore, isInstalling, isRestoring, restoredWith } from '../../volumes/restores.ts'
+import { nodeName, volumeReference } from '../../volumes/volume-texts.ts'
+import { isLost } from '../../volumes/volume-users.ts'
+import type { ControlContext } from '../context.ts'
+import { type MaintenanceContext, surveyAll } from '../volumes/volume-maintenance.ts'
+import { beingRestored } from '../volumes/volumes.ts'
+import { mayReadSnapshot } from './snapshot-rights.ts'
+
+/** One transaction changes all volumes of a restore. */
+const MAX_VOLUMES = 100
+const MAX_NAME_LENGTH = 512
+/** For this long, the same request counts as repeated, for example by a client that was killed. It would discard the writes since. */
+const REPEATED_WITHIN_MS = 3_600_000
+
+interface Plan {
+  readonly state: RestoreJson['State']
+  /** each with the volume that gets the snapshot; `volume` is undefined if it has to be created */
+  readonly matches: readonly Match[]
+  readonly changes: readonly Change[]
+  readonly notes: readonly string[]
+}
+
+/** @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT, AMBIGUOUS, CONFLICT, FORBIDDEN, and the errors of the repository */
+export async function restoreVolumes(context: MaintenanceContext, request: RestoreRequest): Promise<RestoreJson> {
+  const { clock, objectId } = context
+  const view = wholeView(context.view)
+  const wanted = wantedBy(request, clock.wallMs())
+  const listed = await listSnapshots({ ...context, view }, requireRepository(view))
+  const snapshots = listed.filter((snapshot) => snapshot.kind === 'volume')
+  const planNow = (): Plan =>
+    checkInWhole(context.view, () => planRestore({ ...context, view }, snapshots, wanted, request))
+  let plan = planNow()
+  if (!request.DryRun) {
+    // A node may have a volume of the name that has no record yet.
+    if (plan.matches.some(({ volume }) => !volume)) await surveyAll({ ...context, view }, Number.MAX_SAFE_INTEGER)
+    await proposeCurrent(context, () => {
+      plan = planNow()
+      return plan.changes.length > 0 ? plan.changes : undefined
+    })
+  }
+  const Volumes = plan.matches.map((match, at) => {
+    const { snapshot, volume } = match
+    const change = request.DryRun ? undefined : plan.changes[at]
+    const known = plan.state === 'done' ? volume?.restored : volume?.restore
+    return {
+      ID: change && 'object' in change ? change.object.id : (volume?.id ?? ''),
+      RestoreID: change ? objectId : (known?.id ?? ''),
+      Name: request.To || labelOf(view, match),
+      Snapshot: snapshot.id,
+      TakenAt: formatTime(snapshot.timeMs),
+      SizeBytes: snapshot.sizeBytes,
+    }
+  })
+  const State = request.DryRun && plan.state === 'begun' ? 'planned' : plan.state
+  return { State, Volumes, Notes: redactedAnswer(context.view, plan.notes) }
+}
+
+/** Stops the restores of a volume or stack, with all volumes that belong to them. @throws {CodedError} CONFLICT, FORBIDDEN */
+export async function stopRestore(
+  context: ControlContext,
+  { Name = '', IsStack }: Pick<RestoreRequest, 'Name' | 'IsStack'>,
+): Promise<RestoreStopJson> {
+  const whole = wholeView(context.view)
+  let Stopped: readonly string[] = []
+  await proposeCurrent(context, (view) => {
+    const named = view
+      .list('volume')
+      .filter(isRestoring)
+      .filter((volume) => (!IsStack && isNamed(view, volume, Name)) || stacksOf(view, volume).includes(Name))
+    const switching = named.filter(isInstalling)
+    const busy = switching.find(({ problem, restore }) => !problem && !isDown(view.get('node', restore.toNodeId)))
+    if (busy)
+      throw new CodedError(
+        'CONFLICT',
+        `cannot stop the restore of ${busy.spec.Name}: its data is being replaced. Wait for the end; \`swarmctl volume use\` then undoes the restore`,
+      )
+    const volumes = new Set([
+      ...whole
+        .list('volume')
+        .filter(isRestoring)
+        .filter(({ move }) => switching.some((one) => one.move?.id === move?.id)),
+      ...named.flatMap((volume) => restoredWith(whole, volume)),
+    ])
+    Stopped = [...volumes].map(({ spec }) => spec.Name).sort()
+    if (volumes.size > MAX_VOLUMES)
+      throw refusal(`${Name} has more than ${MAX_VOLUMES} volumes that are being restored: name each volume`)
+    return volumes.size > 0
+      ? [...volumes].map((one) => cancelRestore(one, undefined, context.clock.wallMs()))
+      : undefined
+  })
+  return { Stopped }
+}
+
+function wantedBy({ Name = '', IsStack = false, At, AgoMs, Snapshot, To }: RestoreRequest, nowMs: number): Wanted {
+  if (Name === '' || Name.length > MAX_NAME_LENGTH)
+    throw refusal(`name a volume or stack, with at most ${MAX_NAME_LENGTH} characters`)
+  if ([At, AgoMs, Snapshot].filter(Boolean).length > 1) throw refusal('give only one of At, AgoMs and Snapshot')
+  if (Snapshot && !/^[0-9a-f]{8,64}$/.test(Snapshot))
+    throw refusal("a snapshot's id has 8 to 64 hexadecimal digits: see `swarmctl backup ls`")
+  const untilMs = At ? (/^\d{4}-.*(Z|[+-]\d\d:\d\d)$/.test(At) ? parseTime(At) : Number.NaN) : nowMs - (AgoMs ?? 0)
+  if (!(untilMs >= 0)) throw refusal('the time must be in the form of RFC 3339, and not before 1970')
+  if (To && !isVolumeName(To))
+    throw refusal(
+      `${JSON.stringify(To.slice(0, 300))} is not the name of a volume: use 2 to 255 of the characters [a-zA-Z0-9_.-]`,
+    )
+  return {
+    name: Name,
+    isStack: IsStack,
+    // Without a time, a snapshot counts even if a wrong clock has put it into the future.
+    untilMs: At || AgoMs ? untilMs : Infinity,
+    idPrefix: Snapshot ?? '',
+    isBeside: Boolean(To),
+  }
+}
+
+/** @param context its view is the whole store */
+function planRestore(
+  context: ControlContext,
+  all: readonly VolumeSnapshot[],
+  wanted: Wanted,
+  { To = '', Force }: RestoreRequest,
+): Plan {
+  const { view, clock, objectId, rights = ADMIN } = context
+  const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
+  const choice = chooseSnapshots(view, readable, wanted)
+  const { notes } = choice
+  if (choice.matches.length > MAX_VOLUMES)
+    throw refusal(
+      `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,
+    )
+  if (!To) requireOwn(view, rights, all, choice.matches)
+  const matches = To
+    ? choice.matches.map(({ snapshot }) => ({ snapshot, volume: besideVolume(view, snapshot, To) }))
+    : choice.matches
+  const isRunning = ({ snapshot, volume }: Match): boolean => volume?.restore?.snapshotId === snapshot.id
+  const isDone = ({ snapshot, volume }: Match): boolean => {
+    const restored = volume?.restored
+    if (!volume || restored?.snapshotId !== snapshot.id || volume.restore) return false
+    if (To || restored.id === objectId) return true
+    const isRecent = ageMs(parseTime(restored.at), clock.wallMs()) < REPEATED_WITHIN_MS
+    return !Force && isRecent && restored.stamp === volume.stamp && !isLost(view, volume)
+  }
+  if (matches.every(isDone)) return { state: 'done', matches, changes: [], notes }
+  if (matches.some(isRunning) && matches.every((match) => isRunning(match) || isDone(match)))
+    return { state: 'running', matches: matches.filter(isRunning), changes: [], notes }
+  const changes = matches.map(({ snapshot, volume }, at): Change => {
+    const restore: VolumeRestore = {
+      id: objectId,
+      snapshotId: snapshot.id,
+      takenAt: formatTime(snapshot.timeMs),
+      requestedAt: formatTime(clock.wallMs()),
+      sizeBytes: snapshot.sizeBytes,
+      toNodeId: '',
+    }
+    if (!volume) return { kind: 'create', object: absentVolume(context, choice.matches[at]!, restore, To) }
+    const obstacle = obstacleOf(view, volume)
+    if (obstacle) throw new CodedError('CONFLICT', `cannot restore ${volumeReference(view, volume)}: ${obstacle}`)
+    return updated(volume, { restore, problem: undefined })
+  })
+  return { state: 'begun', matches, changes, notes }
+}
+
+/** The proposer checks each write. This also refuses a restore that would be incomplete for a restricted caller, and a dry run. */
+function requireOwn(view: StoreView, rights: Rights, all: readonly VolumeSnapshot[], matches: readonly Match[]): void {
+  const hidden = all.filter((snapshot) => !mayReadSnapshot(rights, snapshot))
+  const foreign = matches.find(
+    ({ snapshot: { runId, timeMs, node }, volume }) =>
+      (volume && !isVisible(view, rights, volume)) ||
+      hidden.some((other) => other.runId === runId && other.timeMs === timeMs && other.node === node),
+  )
+  if (!foreign) return
+  throw new CodedError(
+    'FORBIDDEN',
+    `volume ${foreign.snapshot.name} is shared with data from outside its stack (rule foreign-volume). Only an admin may restore it; --to restores it beside that`,
+    { details: { rule: 'foreign-volume' } },
+  )
+}
+
+/** The volume that an earlier request has made of this snapshot; undefined if the name is free. @throws {CodedError} CONFLICT */
+function besideVolume(view: StoreView, { id }: VolumeSnapshot, name: string): Volume | undefined {
+  const [volume, ...others] = view.volumesNamed(name)
+  if (volume && others.length === 0 && (volume.restore ?? volume.restored)?.snapshotId === id && !isCancelled(volume))
+    return volume
+  if (!volume && view.servicesMounting(name).length === 0) return undefined
+  throw new CodedError('CONFLICT', `the name ${name} is in use, and --to overwrites nothing: choose another name`)
+}
+
+function isCancelled({ restore, presence }: Volume): boolean {
+  return !restore && presence === 'missing'
+}
+
+/** Why the volume cannot be restored now; empty if it can. */
+function obstacleOf(view: StoreView, volume: Volume): string {
+  const { nodeId, storage, move, restore } = volume
+  if (restore) return beingRestored(volume)
+  if (move) return 'it is being moved: wait, or end that with `swarmctl volume move --stop`'
+  if (storage !== 'plain') return 'it has a driver or options now: restore it with --to'
+  if (isContested(view, volume))
+    return 'other data may be newer: see `swarmctl volume check`, and choose with `swarmctl volume use` first'
+  const obstacle = isLost(view, volume) ? '' : downloadObstacle(view, nodeId)
+  return obstacle && `node ${nodeName(view, nodeId)} cannot download it: ${obstacle}`
+}
+
+/**
+ * The record of a volume that no node has. It is always a plain volume: a snapshot brings no driver options.
+ * @param beside the name that `--to` gives; empty for the volume's own name
+ */
+function absentVolume(
+  { view, random, rights = ADMIN }: ControlContext,
+  { snapshot, volume: original }: Match,
+  restore: VolumeRestore,
+  beside: string,
+): Volume {
+  const { name, stack, service, slot, node } = snapshot
+  const id = random.id()
+  const user = view.byName('service', service)
+  const isOfStack = service !== '' && (!user || (user.spec.Labels?.[STACK_LABEL] ?? '') === stack)
+  // The claim makes the service wait for its data, even if it is deployed only later.
+  const claim = { service, serviceId: user?.id ?? id, slot, stack, since: restore.takenAt }
+  const isGuest = slot === 0 && (!user || isGlobal(user.spec))
+  const preferredNodeId = original?.nodeId ?? view.nodesNamed(node).find((one) => !isDown(one))?.id
+  const Labels = { ...(!beside && allowedLabels(snapshot.labels, rights)), ...(stack && { [STACK_LABEL]: stack }) }
+  return newVolume(id, {
+    spec: { Name: beside || name, Labels },
+    nodeId: `lost-${id.slice(0, 8)}`,
+    awaits: 'copies',
+    storage: 'plain',
+    presence: 'missing',
+    ...(!beside && isOfStack && (slot > 0 ? { slots: [claim] } : isGuest && { guest: { service, stack } })),
+    restore: { ...restore, preferredNodeId },
+  })
+}
+
+/** The labels of a snapshot that the caller could also give a new volume. */
+function allowedLabels(labels: Labels, { role }: Rights): Labels {
+  const isAllowed = ([name, value]: readonly [string, string]): boolean =>
+    name !== KEPT_LABEL && (role === 'admin' || settingViolations('volume', { [name]: value }).length === 0)
+  return Object.fromEntries(Object.entries(labels).filter(isAllowed))
+}

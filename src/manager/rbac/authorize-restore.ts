@@ -1,0 +1,43 @@
+// The only change of a volume's record that a deployer may make: to begin or stop a restore of a volume that he could also mount. Pure.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Volume } from '../../api/objects.ts'
+import { type Rights, sees } from '../../api/rbac/rights.ts'
+import type { MountSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import type { StoreView } from '../store/types.ts'
+import { volumeViolations } from './rules/mount-rules.ts'
+import { OUTSIDE_STACKS, stackIn, whyNotOwned } from './rules/stack-names.ts'
+import { forbidden, scopeOf } from './rules/violation.ts'
+
+/** @param stored undefined for a new record */
+export function changesOnlyRestore(next: Volume, stored: Volume | undefined): boolean {
+  if (!stored) return next.restore !== undefined && next.presence === 'missing' && next.storage === 'plain'
+  if (Boolean(next.restore) === Boolean(stored.restore)) return false
+  // Stopping a restore also ends its move.
+  const rest = ({ restore: _restore, problem: _problem, move, leftBehind, ...fields }: Volume): unknown =>
+    stored.restore ? fields : { ...fields, move, leftBehind }
+  return isDeepStrictEqual(rest(next), rest(stored))
+}
+
+/**
+ * @param view the whole store
+ * @returns the volume's stack
+ * @throws {CodedError} FORBIDDEN
+ */
+export function authorizeRestore(view: StoreView, rights: Rights, volume: Volume, isNew: boolean): string {
+  const { spec, slots, guest } = volume
+  const stack = stackIn(spec) ?? ((slots[0] ?? guest)?.stack || undefined)
+  if (stack === undefined) throw forbidden(volume, OUTSIDE_STACKS)
+  if (!sees(rights, stack)) throw forbidden(volume, { rule: 'stack', does: 'belongs to none of your stacks' })
+  const scope = scopeOf(view, stack)
+  const mount: MountSpec = { Type: 'volume', Source: spec.Name, VolumeOptions: { Labels: { [STACK_LABEL]: stack } } }
+  const [violation] = volumeViolations({ TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }, scope)
+  // An admin may have given the stack a volume with any name. A deployer creates none under such a name.
+  if (!violation || (violation.rule === 'name' && !isNew)) return stack
+  const does =
+    violation.rule === 'name'
+      ? `has a name that ${whyNotOwned(scope, spec.Name)}`
+      : 'is no plain volume of its stack alone'
+  throw forbidden(volume, { rule: violation.rule, does })
+}
