@@ -1,0 +1,241 @@
+// Nodes with simulated disks and the leader's loops for volumes, for tests of restores. The repository is a list in memory.
+
+import { createHash } from 'node:crypto'
+import { PassThrough } from 'node:stream'
+import type { Test } from 'tap'
+import { REPOSITORY_ID } from '../../../src/api/backup/records.ts'
+import type { BackupCommandOf } from '../../../src/api/backups/commands.ts'
+import type { RestoreJson, RestoreRequest } from '../../../src/api/backups/restore-json.ts'
+import { type ListedSnapshot, tagsOf, type VolumeIdentity } from '../../../src/api/backups/snapshot-tags.ts'
+import type { NodeCommand } from '../../../src/api/node-command.ts'
+import type { Volume } from '../../../src/api/objects.ts'
+import { ADMIN, type Rights } from '../../../src/api/rbac/rights.ts'
+import type { Tunnel } from '../../../src/api/tunnel.ts'
+import type { VolumeCommand } from '../../../src/api/volumes/commands.ts'
+import { unlessAborted } from '../../../src/lib/async/scope.ts'
+import { CodedError } from '../../../src/lib/errors.ts'
+import { silentLog } from '../../../src/lib/log.ts'
+import { formatTime, sleep } from '../../../src/lib/time/clock.ts'
+import { restoreVolumes } from '../../../src/manager/control/backups/restore.ts'
+import type { MaintenanceContext } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { Links } from '../../../src/manager/links/links.ts'
+import { NodeCommands, type OpenCommand } from '../../../src/manager/links/node-commands.ts'
+import { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
+import { TurnBudget } from '../../../src/manager/loop/turn-budget.ts'
+import { authorizeChange } from '../../../src/manager/rbac/authorize-change.ts'
+import { visibleView } from '../../../src/manager/rbac/scoped-view.ts'
+import type { Transaction } from '../../../src/manager/store/types.ts'
+import { hasEnded } from '../../../src/manager/tasks/slots.ts'
+import { Surveyor } from '../../../src/manager/volumes/surveyor.ts'
+import { VolumeKeeper } from '../../../src/manager/volumes/volume-keeper.ts'
+import { isKept, lineageOf } from '../../../src/manager/volumes/volume-users.ts'
+import { applyVolumeCommand } from '../../../src/worker/volumes/node-volumes.ts'
+import { SimulatedEngine } from '../../sim/machine/simulated-engine.ts'
+import { SimulatedVolumes, type Write } from '../../sim/machine/simulated-volumes.ts'
+import { UNSTORED } from '../../support/objects.ts'
+import { SmallCluster } from './small-cluster.ts'
+import { random } from './volume-cluster.ts'
+
+const DOWNLOAD_MS = 5_000
+
+interface Machine {
+  readonly engine: SimulatedEngine
+  readonly disk: SimulatedVolumes
+}
+
+export class RestoreCluster extends NodeCommands {
+  readonly c: SmallCluster
+  /** runs before each command, which fails if this throws */
+  before: (nodeId: string, command: NodeCommand) => unknown = () => undefined
+  readonly #machines = new Map<string, Machine>()
+  readonly #snapshots: (ListedSnapshot & { readonly writes: readonly Write[] })[] = []
+  #runs = 0
+  #leadership = new AbortController()
+  #loops!: Pick<MaintenanceContext, 'links' | 'surveyor' | 'keeper'>
+
+  constructor(c: SmallCluster) {
+    super(() => Promise.reject(new Error('no tunnel is needed')), c.clock)
+    this.c = c
+    c.store.subscribe((events) => {
+      for (const { old, new: next } of events) {
+        const task = next ?? old
+        if (task?.kind !== 'task' || old?.kind !== 'task' || !task.nodeId) continue
+        const { engine, disk } = this.#machine(task.nodeId)
+        if (!next || hasEnded(task)) {
+          if (disk.running.has(task.id)) engine.onState(task, 'exited')
+        } else if (task.status.state === 'running' && !disk.running.has(task.id)) {
+          engine.onState(task, 'running')
+          void disk.beginWriting(task)
+        }
+      }
+    })
+  }
+
+  static async start(t: Test): Promise<RestoreCluster> {
+    const made = new RestoreCluster(await SmallCluster.start({ nodes: 0, cluster: { volumesStay: true } }))
+    for (const id of ['n1', 'n2', 'n3']) await made.addNode(id)
+    const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
+    const fields = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: 0, succeededAt: '' }
+    await made.c.write([
+      { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...fields } },
+    ])
+    made.elect()
+    t.teardown(() => made.#leadership.abort())
+    return made
+  }
+
+  async addNode(id: string, Labels = {}): Promise<void> {
+    await this.c.addNode(id)
+    await this.c.changeNode(id, ({ description, spec }) => ({
+      spec: { ...spec, Labels },
+      description: { ...description, VolumeProblem: '', ResticProblem: '' },
+    }))
+  }
+
+  elect(): void {
+    const { store, log, clock } = this.c
+    this.#leadership.abort()
+    this.#leadership = new AbortController()
+    this.c.elect()
+    const subscribe = store.subscribe.bind(store)
+    const shared = { view: store, subscribe, proposer: log, commands: this, clock, random, log: silentLog }
+    const [links, surveyor] = [new Links(shared), new Surveyor(shared)]
+    const keeper = new VolumeKeeper({ ...shared, links, surveyor })
+    this.#loops = { links, surveyor, keeper }
+    for (const part of [
+      surveyor,
+      keeper,
+      new KeyedLoop({ ...shared, controller: keeper, budget: new TurnBudget(clock) }),
+    ])
+      void part.run(this.#leadership)
+  }
+
+  disk(nodeId: string): SimulatedVolumes {
+    return this.#machine(nodeId).disk
+  }
+
+  /** Adds a mark to the data of all volumes but the kept ones, in the form `mark@node`. */
+  mark(text: string): void {
+    for (const { nodeId, spec } of this.#volumes())
+      this.disk(nodeId)
+        .volumes.get(spec.Name)
+        ?.writes.push({ id: `${text}@${nodeId}`, name: spec.Name, wallMs: 0 })
+  }
+
+  marks(nodeId: string, name: string): string {
+    const writes = this.disk(nodeId).volumes.get(name)?.writes ?? []
+    return writes.flatMap(({ id }) => (id.includes('@') ? id : [])).join(' ')
+  }
+
+  /** Marks the volumes, and stores them in one run. Those of one node are read at one moment. @returns the snapshots' ids */
+  async backUp(
+    text: string,
+    amend: (volume: Volume) => Partial<VolumeIdentity> | false = () => ({}),
+  ): Promise<readonly string[]> {
+    const { store, clock } = this.c
+    await clock.advance(60_000)
+    this.mark(text)
+    const { id: clusterId } = store.cluster()!
+    const origin = { clusterId, writer: clusterId, runId: `run${++this.#runs}`, number: this.#runs }
+    const ids = this.#volumes().flatMap((volume) => {
+      const [{ spec, nodeId: node, slots, guest }, amended] = [volume, amend(volume)]
+      if (!amended) return []
+      const { service = '', stack = '' } = slots[0] ?? guest ?? {}
+      const identity = { name: spec.Name, line: lineageOf(volume)!.line, stack, service, slot: slots[0]?.slot ?? 0 }
+      const subject = { ...identity, node, labels: spec.Labels, sizeBytes: 1, isEmpty: false, ...amended }
+      const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
+      const writes = [...this.disk(node).volumes.get(spec.Name)!.writes]
+      const tags = tagsOf(origin, { ...subject, kind: 'volume' })
+      this.#snapshots.push({ id, time: formatTime(clock.wallMs()), tags, writes })
+      return id
+    })
+    await clock.advance(60_000)
+    return ids
+  }
+
+  /** Runs a handler of the API with these rights. */
+  request<T>(handler: (context: MaintenanceContext) => Promise<T>, rights: Rights = ADMIN): Promise<T> {
+    const { store, log, clock } = this.c
+    const propose = async (transaction: Transaction): Promise<number> => {
+      const caller = { identity: { kind: 'user', name: 'ann' } } as Parameters<typeof authorizeChange>[1]['caller']
+      for (const change of rights.role === 'admin' ? [] : transaction)
+        authorizeChange(store, { caller, rights }, change)
+      return log.propose(transaction)
+    }
+    const { signal } = this.#leadership
+    const own = { view: visibleView(store, rights), proposer: { propose }, objectId: random.id(), rights }
+    return clock.wait(handler({ ...own, ...this.#loops, commands: this, clock, random, signal }), 60_000, 'a request')
+  }
+
+  begin(request: RestoreRequest, rights?: Rights): Promise<RestoreJson> {
+    return this.request((context) => restoreVolumes(context, request), rights)
+  }
+
+  /** Waits for the end of all restores, and for the tasks. */
+  async settle(): Promise<void> {
+    await this.c.until(() => this.c.store.list('volume').every(({ restore }) => !restore), 'the end of the restores')
+    await this.c.clock.advance(30_000)
+  }
+
+  async restore(request: RestoreRequest, rights?: Rights): Promise<RestoreJson> {
+    const answer = await this.begin(request, rights)
+    await this.settle()
+    return answer
+  }
+
+  override async during<T>(
+    nodeId: string,
+    command: NodeCommand,
+    signal: AbortSignal,
+    talk: (open: OpenCommand) => Promise<T>,
+  ): Promise<T> {
+    await unlessAborted(Promise.resolve(this.before(nodeId, command)), signal)
+    if (this.c.store.get('node', nodeId)?.status.state !== 'ready')
+      throw new CodedError('NODE_UNREACHABLE', 'it is away')
+    const lines = command.kind === 'list-snapshots' ? this.#snapshots.map((one) => `${JSON.stringify(one)}\n`) : []
+    const tunnel = Object.assign(new PassThrough().end(lines.join('')), {
+      sendNote: () => {},
+      nextNote: async () => ({}),
+    })
+    const result =
+      command.kind === 'download-volume'
+        ? await this.#download(nodeId, command, signal)
+        : command.kind !== 'list-snapshots' &&
+          (await applyVolumeCommand(
+            this.disk(nodeId),
+            command as VolumeCommand,
+            tunnel as unknown as Tunnel,
+            tunnel,
+            signal,
+          ))
+    return talk({ tunnel, expect: async () => ({ kind: 'done', result }) } as unknown as OpenCommand)
+  }
+
+  async #download(
+    nodeId: string,
+    { id, generation, snapshotId }: BackupCommandOf<'download-volume'>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const disk = this.disk(nodeId)
+    if (disk.disks().some(({ kind, name }) => kind === 'copy' && name === id)) return
+    await sleep(this.c.clock, DOWNLOAD_MS, signal)
+    const bytes = new PassThrough().end(JSON.stringify(this.#snapshots.find((one) => one.id === snapshotId)?.writes))
+    const sender = { bytes, changesSince: async () => ({ paths: undefined, untilMs: 0 }), onProgress: () => {} }
+    await disk.receive({ kind: 'receive', volume: { id, name: '', stamp: '' }, keep: 0, isLive: false }, sender, signal)
+    await disk.seal({ kind: 'seal', id, generation })
+  }
+
+  #volumes(): readonly Volume[] {
+    return this.c.store.list('volume').filter((volume) => !isKept(volume) && volume.presence === 'present')
+  }
+
+  #machine(nodeId: string): Machine {
+    const { clock } = this.c
+    const known = this.#machines.get(nodeId)
+    if (known) return known
+    const engine = new SimulatedEngine({ clock, description: {} })
+    const machine = { engine, disk: new SimulatedVolumes(engine, clock, random) }
+    this.#machines.set(nodeId, machine)
+    return machine
+  }
+}
