@@ -1,6 +1,6 @@
 // Builds the programs for "npm pack" and "npm install git+…": the package contains them, but a clone does not.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readlinkSync, realpathSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readlinkSync, realpathSync, unlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -13,15 +13,17 @@ const run = (program, ...args) => {
   if (status !== 0) process.exit(status ?? 1)
 }
 
-if (!existsSync(new URL('../node_modules/esbuild', import.meta.url))) run('npm', 'ci', '--ignore-scripts', '--no-audit')
+// npm names its own program. On Windows, "npm" is a script that only a shell can run.
+if (!existsSync(new URL('../node_modules/esbuild', import.meta.url)))
+  run(process.execPath, env.npm_execpath, 'ci', '--ignore-scripts', '--no-audit')
 run(process.execPath, 'scripts/bundle.mjs')
 
 // "npm install --global git+…" links the installed package to this clone, and then deletes the clone (npm/cli#6984). If a folder already
 // exists there, npm unpacks the package into it instead.
 const { npm_config_global: isGlobal, npm_config_global_prefix: prefix } = process.env
-const installed = join(prefix ?? '/', 'lib/node_modules/swarmctl')
+const installed = join(prefix ?? '/', process.platform === 'win32' ? '' : 'lib', 'node_modules/swarmctl')
 if (isGlobal && isLink(installed) && realpathSync(installed) === realpathSync(cwd)) {
-  rmSync(installed)
+  unlinkSync(installed)
   mkdirSync(installed)
 }
 

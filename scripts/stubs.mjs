@@ -16,7 +16,7 @@ const stub = (filter, contents) => ({
 const yargsInBundle = {
   name: 'yargs in a bundle',
   setup(b) {
-    b.onLoad({ filter: /yargs\/lib\/platform-shims\/esm\.mjs$/ }, ({ path }) => ({
+    b.onLoad({ filter: /yargs[\\/]lib[\\/]platform-shims[\\/]esm\.mjs$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replace('process.cwd()', '"/"').replace('../../../locales', '/nonexistent'),
     }))
   },

@@ -1,12 +1,21 @@
 // Entry point of `swarmctl`, the command line of a cluster.
 
 import { errorCode, errorMessage } from '../lib/errors.ts'
+import { IS_WINDOWS } from '../lib/files/local-path.ts'
 import { run, type Streams } from './run.ts'
+
+if (IS_WINDOWS) {
+  // for `~` in Compose files
+  process.env.HOME ??= process.env.USERPROFILE ?? ''
+  // Windows would run a docker.exe or ssh.exe that lies in a project's folder.
+  process.env.NoDefaultCurrentDirectoryInExePath = '1'
+}
 
 let exitCodeWithoutReader: number | undefined
 
 function onOutputError(error: Error): void {
-  if (errorCode(error) !== 'EPIPE') {
+  // Windows reports a closed pipe as EOF too.
+  if (errorCode(error) !== 'EPIPE' && errorCode(error) !== 'EOF') {
     process.stderr.write(`swarmctl: cannot write the output: ${errorMessage(error)}\n`)
     process.exit(1)
   }

@@ -145,7 +145,12 @@ t.test('every stack has valid names of its own, and a deployer runs no other sta
 
 // The real docker would ask the engine of the machine that runs the tests.
 const DOCKER = `#!/bin/sh
+[ "$1" != context ] || printf "$CONTEXTS"
 [ "$1" = version ] || exit 1
+case "$DOCKER_CONTEXT" in
+  colima | remote) DOCKER_HOST=$DOCKER_CONTEXT ;;
+  prod | node) DOCKER_HOST=cluster ;;
+esac
 case "$DOCKER_HOST/$LOCAL" in
   cluster/*) echo '{"Client":{"Version":"20.10.1"},"Server":{"Os":"linux","Arch":"manager","Components":[{"Name":"swarmd"}]}}' ;;
   /) echo '{"Server":null}'; echo Cannot connect >&2; exit 1 ;;
@@ -160,5 +165,18 @@ t.test('a build runs where docker points; if that is the cluster, this machine c
   t.match(await find({ DOCKER_HOST: 'cluster', LOCAL: '1' }), { platform: 'linux/local' })
   t.match(await find({ DOCKER_HOST: 'cluster' }), { platform: 'linux/manager', environment: { DOCKER_BUILDKIT: '1' } })
   await t.rejects(find({ DOCKER_HOST: 'cluster' }, false), /docker reaches none: Cannot connect$/)
+  const contexts = (current: string) =>
+    ['colima unix:///c', 'default unix:///d', 'node unix:///n', 'prod ssh://p', 'remote tcp://r']
+      .map((line) => `${line.startsWith(current)} ${line}\\r\\n`)
+      .join('')
+  for (const [current, LOCAL, engine] of [
+    ['colima', '1', 'colima'],
+    ['prod', '', 'colima'],
+    ['node', '', 'colima'],
+    ['remote', '1', 'local'],
+  ] as const) {
+    const builder = await find({ DOCKER_CONTEXT: 'prod', CONTEXTS: contexts(current), LOCAL })
+    t.equal(builder.platform, `linux/${engine}`, `with the current context ${current}`)
+  }
   await t.rejects(find({ PATH: join(PATH, 'empty') }), /there is no docker in PATH/)
 })

@@ -34,6 +34,7 @@ export async function project(test: Pick<typeof t, 'teardown'>, files: Files) {
   const spec = (name: string) => cluster.store.byName('service', name)!.spec
   return {
     root,
+    socket,
     write,
     spec,
     cluster,

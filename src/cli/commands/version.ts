@@ -40,7 +40,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
       ApiVersion: apiVersion,
       DefaultAPIVersion: API_VERSION,
       NodeVersion: process.version,
-      Os: process.platform,
+      Os: process.platform === 'win32' ? 'windows' : process.platform,
       Arch: process.arch === 'x64' ? 'amd64' : process.arch,
       Context: context.contextName,
     },

@@ -1,7 +1,7 @@
 // Converts a checked file to one canonical form, so that files with different notations can be merged: long forms
 // instead of short forms, values of the right type, absolute paths.
 
-import { isAbsolute, join } from 'node:path'
+import { isAbsolute, join, sep } from 'node:path'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -215,9 +215,11 @@ function device(item: Node): Node {
   return scalarNode(parts.filter((part) => part !== '').join(':'), item.at)
 }
 
+const TRAILING_SEPARATORS = sep === '/' ? /(?<=.)\/+$/ : /(?<=[^:])\\+$/
+
 /** Makes a path absolute. As in docker, a relative path loses a slash at its end, and an absolute path keeps it. */
 export function absolute(directory: string, path: string): string {
-  return isAbsolute(path) ? path : join(directory, path).replace(/(?<=.)\/+$/, '')
+  return isAbsolute(path) ? path : join(directory, path).replace(TRAILING_SEPARATORS, '')
 }
 
 /**

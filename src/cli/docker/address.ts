@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
 import { isApiAddress } from '../../api/rbac/api-address.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment, Flags } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
@@ -84,6 +85,7 @@ export function normalizeHost(host: string, tls: boolean): string {
   const text = host.trim()
   const [, scheme = 'tcp', rest = ''] = /^(?:([a-z+]+):\/\/)?(.*)$/.exec(text) ?? []
   if (scheme === 'unix') return `unix://${rest || DOCKER_SOCKET}`
+  if (scheme === 'npipe' && IS_WINDOWS) return `npipe://${rest || '//./pipe/docker_engine'}`
   if (scheme === 'ssh') {
     parseSshUrl(text)
     return text
@@ -94,6 +96,12 @@ export function normalizeHost(host: string, tls: boolean): string {
     return `tcp://${name || 'localhost'}:${port || (tls ? '2376' : '2375')}${path}`
   }
   throw new CliError(`invalid bind address format: ${text}`)
+}
+
+/** The path of a Unix socket or of a named pipe of Windows; undefined for other addresses. */
+export function socketPathOf(host: string): string | undefined {
+  if (host.startsWith('npipe://')) return host.slice('npipe://'.length).replaceAll('/', '\\')
+  return host.startsWith('unix://') ? host.slice('unix://'.length) : undefined
 }
 
 function tlsFromFlags(flags: Flags, environment: Environment, config: DockerConfig): TlsFiles | undefined {

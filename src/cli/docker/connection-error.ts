@@ -27,6 +27,11 @@ export function connectionError(host: string, error: unknown): ConnectionError {
 function explained(host: string, error: unknown): ConnectionError {
   const text = errorMessage(error)
   const code = errorCode(error) ?? ''
+  if (host === `unix://${SWARMD_SOCKET}` && process.platform !== 'linux') {
+    return new ConnectionError(
+      'No cluster is selected, and swarmd runs only on Linux.\nSelect a manager with `-H ssh://USER@HOST`, DOCKER_HOST or --context.',
+    )
+  }
   if (code === 'EACCES' || code === 'EPERM') {
     return new ConnectionError(
       `permission denied while trying to connect to the daemon socket at ${host}\nRun as root, or as a member of the group that owns the socket (usually "docker").`,
@@ -74,7 +79,8 @@ function thisMachine(): Machine {
 /** The error text for a daemon that cannot be reached. It tells the user how to start swarmd on this machine. */
 export function unreachableText(host: string, { hasUnit, hasEngine }: Machine): string {
   const cannot = `Cannot connect to the daemon at ${host}.`
-  if (host === `unix://${DOCKER_SOCKET}`) return `${cannot} Is the Docker Engine running?`
+  if (host === `unix://${DOCKER_SOCKET}` || host.startsWith('npipe://'))
+    return `${cannot} Is the Docker Engine running?`
   if (host !== `unix://${SWARMD_SOCKET}`) {
     return `${cannot} Is swarmd running?\nStart swarmd on that machine, or select another daemon with -H or DOCKER_HOST.`
   }

@@ -6,7 +6,7 @@ import { writeExactJson } from '../../lib/encoding/exact-json.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { limitText, NO_PROGRESS_MS } from '../../lib/time/no-progress.ts'
 import type { Filters } from '../line/flags.ts'
-import type { Address } from './address.ts'
+import { type Address, socketPathOf } from './address.ts'
 import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
 import type { RequestTarget } from './dial.ts'
 
@@ -59,8 +59,8 @@ export class DaemonLink {
 
   /** Returns the request options that select the daemon. For a local socket, dial.ts is not loaded, nor its modules for TLS and ssh. */
   async #newTarget(): Promise<RequestTarget> {
-    if (!this.#isTls && this.host.startsWith('unix://'))
-      return { socketPath: this.host.slice('unix://'.length), servername: '' }
+    const socketPath = socketPathOf(this.host)
+    if (!this.#isTls && socketPath !== undefined) return { socketPath, servername: '' }
     return (await import('./dial.ts')).requestTarget(this.#address)
   }
 

@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { CommandConnection } from '../../lib/net/command-connection.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import type { Address, TlsFiles } from './address.ts'
+import { type Address, socketPathOf, type TlsFiles } from './address.ts'
 import { connectionError } from './connection-error.ts'
 import { firstAnswer } from './first-answer.ts'
 import { parseSshUrl, sshArguments } from './ssh-url.ts'
@@ -39,9 +39,8 @@ export function dial(address: Address, clock: Clock): Promise<Duplex> {
 
 async function dialOne(address: Address, signal?: AbortSignal): Promise<Duplex> {
   if (isSsh(address)) return sshConnection(address)
-  const target = address.host.startsWith('unix://')
-    ? { path: address.host.slice('unix://'.length) }
-    : tcpTarget(address)
+  const path = socketPathOf(address.host)
+  const target = path === undefined ? tcpTarget(address) : { path }
   const socket = address.tls
     ? connectTls({ ...target, ...tlsOptions(address.tls), ...HALF_OPEN })
     : connect({ ...target, ...HALF_OPEN })

@@ -5,6 +5,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { RegistryLogin } from '../../api/registry-login.ts'
 import { errorCode } from '../../lib/errors.ts'
+import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { corruptBase64At } from '../../lib/go-text/base64.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import type { Environment } from '../line/flags.ts'
@@ -33,7 +34,8 @@ export interface DockerConfig extends Readonly<Partial<Record<(typeof TEXT_SETTI
 }
 
 export function configDirectory(environment: Environment, flag: string | undefined): string {
-  return flag || environment.DOCKER_CONFIG || join(environment.HOME || homedir(), '.docker')
+  const home = IS_WINDOWS ? environment.USERPROFILE : environment.HOME
+  return flag || environment.DOCKER_CONFIG || join(home || homedir(), '.docker')
 }
 
 /** An absent or empty file is an empty configuration. A broken one gives a warning and what can be read of it, as in the docker CLI. */

@@ -7,6 +7,7 @@ import type { Writable } from 'node:stream'
 import { encodeLogin, type RegistryLogin, registryHost } from '../../api/registry-login.ts'
 import { registryOfImage } from '../../api/validation/image-reference.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flags.ts'
@@ -89,9 +90,9 @@ const MAX_ANSWER_BYTES = 1024 * 1024
 
 /** The helper that the docker CLI uses while config.json says nothing about logins; undefined if it is not installed. */
 function defaultHelper(environment: Environment): string | undefined {
-  const onLinux = isInPath('pass', environment) ? 'pass' : 'secretservice'
-  const helper = process.platform === 'darwin' ? 'osxkeychain' : onLinux
-  return isInPath(`${PREFIX}${helper}`, environment) ? helper : undefined
+  const onLinux = findProgram('pass', environment) ? 'pass' : 'secretservice'
+  const helper = IS_WINDOWS ? 'wincred' : process.platform === 'darwin' ? 'osxkeychain' : onLinux
+  return findProgram(`${PREFIX}${helper}`, environment) ? helper : undefined
 }
 
 /**
@@ -138,7 +139,11 @@ function runHelper(
   stderr: Writable,
 ): Promise<{ readonly failure: string | undefined; readonly output: string }> {
   return new Promise((resolve) => {
-    const child = spawn(program, ['get'], { env: { ...environment } })
+    const env = { ...environment }
+    // Windows runs a script, such as the helper of gcloud, only through its shell.
+    const file = IS_WINDOWS ? findProgram(program, environment) : undefined
+    const child =
+      file && !file.endsWith('.exe') ? spawn(`"${file}" get`, { env, shell: true }) : spawn(program, ['get'], { env })
     const fail = (failure: string): void => resolve({ failure, output: '' })
     const chunks: Buffer[] = []
     let sizeBytes = 0
@@ -163,13 +168,17 @@ function runHelper(
   })
 }
 
-function isInPath(program: string, { PATH = '' }: Environment): boolean {
-  return PATH.split(delimiter).some((folder) => {
-    try {
-      accessSync(join(folder, program), constants.X_OK)
-      return folder !== ''
-    } catch {
-      return false
-    }
-  })
+function findProgram(program: string, { PATH = '' }: Environment): string | undefined {
+  const endings = IS_WINDOWS ? ['.exe', '.cmd', '.bat'] : ['']
+  const folders = PATH.split(delimiter).filter((folder) => folder !== '')
+  return folders
+    .flatMap((folder) => endings.map((ending) => join(folder, program + ending)))
+    .find((file) => {
+      try {
+        accessSync(file, constants.X_OK)
+        return true
+      } catch {
+        return false
+      }
+    })
 }

@@ -37,10 +37,20 @@ interface Version {
   } | null
 }
 
+interface Answer extends Version {
+  readonly environment: Environment
+  readonly output: string
+}
+
 const KEPT_CHARACTERS = 4 * 1024 * 1024
 /** From this major version on, the docker CLI can use BuildKit only through buildx. */
 const FIRST_WITHOUT_BUILDKIT = 23
-const THIS_MACHINE: Environment = { DOCKER_HOST: '', DOCKER_TLS: '', DOCKER_TLS_VERIFY: '', DOCKER_CONTEXT: 'default' }
+const UNSELECTED: Environment = {
+  DOCKER_HOST: undefined,
+  DOCKER_TLS: undefined,
+  DOCKER_TLS_VERIFY: undefined,
+  DOCKER_CONTEXT: undefined,
+}
 
 /**
  * Finds the engine that `docker build` would use. Users also set DOCKER_HOST or a context to select the cluster. So if these point to a
@@ -50,8 +60,7 @@ const THIS_MACHINE: Environment = { DOCKER_HOST: '', DOCKER_TLS: '', DOCKER_TLS_
  */
 export async function findBuilder(given: Environment, mayUseCluster: () => Promise<boolean>): Promise<Builder> {
   const selected = await askVersion(given)
-  const isCluster = selected.Server?.Components?.some(({ Name }) => Name === 'swarmd') === true
-  const local = isCluster ? await askVersion({ ...given, ...THIS_MACHINE }) : undefined
+  const local = isCluster(selected) ? await localEngine({ ...given, ...UNSELECTED }) : undefined
   const { Client, Server, environment, output } = local && (local.Server || !(await mayUseCluster())) ? local : selected
   if (!Server) throw new CliError(`--build needs a Docker Engine to build on, and docker reaches none: ${output}`)
   const hasBuildx = given.DOCKER_BUILDKIT !== '0' && (await runDocker(environment, ['buildx', 'version'])).isOk
@@ -68,7 +77,34 @@ export async function findBuilder(given: Environment, mayUseCluster: () => Promi
   }
 }
 
-async function askVersion(environment: Environment): Promise<Version & { environment: Environment; output: string }> {
+function isCluster({ Server }: Version): boolean {
+  return Server?.Components?.some(({ Name }) => Name === 'swarmd') === true
+}
+
+/**
+ * Colima, Docker Desktop and a rootless engine have contexts of their own. Tries those with a local socket: the current one, then
+ * `default`, then the others. If none has an engine, returns the answer of `default`.
+ */
+async function localEngine(environment: Environment): Promise<Answer> {
+  const { stdout } = await runDocker(environment, [
+    'context',
+    'ls',
+    '--format',
+    '{{.Current}} {{.Name}} {{.DockerEndpoint}}',
+  ])
+  const contexts = [...stdout.matchAll(/^(true|false) (\S+) (?:unix|npipe):/gm)]
+  const named = (current: string) =>
+    contexts.flatMap(([, isCurrent, name = '']) => (isCurrent === current ? [name] : []))
+  const answers = new Map<string, Answer>()
+  for (const name of new Set([...named('true'), 'default', ...named('false')])) {
+    const answer = await askVersion({ ...environment, DOCKER_CONTEXT: name })
+    if (answer.Server && !isCluster(answer)) return answer
+    answers.set(name, answer)
+  }
+  return answers.get('default')!
+}
+
+async function askVersion(environment: Environment): Promise<Answer> {
   const { stdout, output } = await runDocker(environment, ['version', '--format', '{{json .}}'])
   const version = stdout.startsWith('{') ? (JSON.parse(stdout) as Version) : {}
   return { ...version, environment, output: output.replace(stdout, '').trim() }

@@ -28,7 +28,8 @@ export function openBrowser(
   // The browser gets its own process group, so that Ctrl-C does not end it.
   spawn(program, [file], { env: environment, stdio: 'ignore', detached: true })
     .on('error', failed)
-    .on('exit', (code) => code !== 0 && failed())
+    // Explorer exits with 1 also when it has opened the file.
+    .on('exit', (code) => code !== 0 && program !== 'explorer' && failed())
     .unref()
 }
 

@@ -1,6 +1,7 @@
 // Refuses a Compose file that depends on local files or variables. The page sends only the file's text, without its folder or the user's
 // environment. Such values would be missing, or would silently come from the machine that runs `swarmctl ui`.
 
+import { slashed } from '../../lib/files/local-path.ts'
 import { loadCompose } from '../compose/load.ts'
 import type { ComposeModel } from '../compose/model.ts'
 import { field, isNull, type Node, place } from '../compose/node.ts'
@@ -69,9 +70,9 @@ function nodesAt(node: Node | undefined, [key, ...rest]: readonly string[]): rea
 function localUse({ services }: ComposeModel): string | undefined {
   for (const [name, { volumes = [], security_opt: options = [], keyAt, at }] of services) {
     const where = (key: string): string => `${place(keyAt.get(key) ?? at)}: service ${name}`
-    if (volumes.some(({ source }) => source?.startsWith(`${NOWHERE}/`)))
+    if (volumes.some(({ source }) => slashed(source ?? '').startsWith(`${NOWHERE}/`)))
       return `${where('volumes')} mounts a relative path`
-    if (options.some((option) => /^seccomp[:=]\//.test(option)))
+    if (options.some((option) => /^seccomp[:=](?:\/|[a-z]:)/i.test(slashed(option))))
       return `${where('security_opt')} names the file of a seccomp profile`
   }
   return undefined

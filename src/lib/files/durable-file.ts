@@ -1,6 +1,6 @@
 // Writes files so that they survive a power cut. Syncing the file is not enough: its folder, which holds its name, must be synced too.
 
-import { fsyncSync } from 'node:fs'
+import { fstatSync, fsyncSync } from 'node:fs'
 import { mkdir, open, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { errorCode } from '../errors.ts'
@@ -73,7 +73,10 @@ export async function makeFolderDurably(path: string, mode: number): Promise<voi
 /** Syncs what was written to a standard stream, if that is redirected to a file. */
 export function syncOutput(stream: object): void {
   try {
-    if ('fd' in stream && typeof stream.fd === 'number') fsyncSync(stream.fd)
+    if (!('fd' in stream) || typeof stream.fd !== 'number') return
+    // Each system refuses the sync of a terminal or a null device with another code.
+    const stats = fstatSync(stream.fd)
+    if (stats.isFile() || stats.isBlockDevice()) fsyncSync(stream.fd)
   } catch (error) {
     if (!UNSYNCABLE.has(errorCode(error)) && errorCode(error) !== 'EBADF') throw error
   }

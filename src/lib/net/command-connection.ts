@@ -5,6 +5,7 @@ import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { Duplex, type Readable, type Writable } from 'node:stream'
 import { CodedError, errorCode } from '../errors.ts'
+import { IS_WINDOWS } from '../files/local-path.ts'
 
 const MAX_STDERR_CHARACTERS = 4096
 const MAX_GREETING_BYTES = 64 * 1024
@@ -24,8 +25,8 @@ export class CommandConnection extends Duplex {
   constructor(program: string, words: readonly string[], advice: string) {
     super({ allowHalfOpen: true })
     // The program runs in its own session, as with the docker CLI. So Ctrl-C in the terminal reaches only this process,
-    // which may still need the connection.
-    const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'pipe'], detached: true })
+    // which may still need the connection. On Windows, that would open a window for each jump host.
+    const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'pipe'], detached: !IS_WINDOWS })
     this.#child = child
     const fail = (why: string) => {
       const text = this.#complaint.trim() || (this.#greeting?.toString().trim() ?? '')

@@ -6,6 +6,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { encodePack, MODE_BITS, type PackEntry } from '../../../api/file-pack.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { containerMode, pathBelow, slashed } from '../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -21,7 +22,9 @@ export const SMALLER_MOUNTS = 'mount only what the service reads, build the file
  */
 export function packFiles(root: string, source: string): Buffer {
   const refusal = (path: string, why: string): CliError =>
-    new CliError(`${printable(`./${relative(root, join(source, path))}`)} cannot travel with the release: ${why}`)
+    new CliError(
+      `${printable(`./${slashed(relative(root, join(source, path)))}`)} cannot travel with the release: ${why}`,
+    )
   const tooLarge = (limit: string): CliError => refusal('', `it has more than ${limit}; ${SMALLER_MOUNTS}`)
   const entries: PackEntry[] = []
   let contentBytes = 0
@@ -36,9 +39,9 @@ export function packFiles(root: string, source: string): Buffer {
     if (entries.length === LIMITS.projectMountFiles) throw tooLarge(`${LIMITS.projectMountFiles} files and folders`)
     const file = join(top, path)
     const stats = lstatSync(file)
-    const place = { path, mode: stats.mode & MODE_BITS, uid: stats.uid, gid: stats.gid }
+    const place = { path, mode: containerMode(stats.mode & MODE_BITS), uid: stats.uid, gid: stats.gid }
     if (stats.isSymbolicLink()) {
-      const target = readlinkSync(file)
+      const target = slashed(readlinkSync(file))
       requireInside(top, path, target)
       // Linux ignores the mode of a link, and macOS gives it another one.
       entries.push({ kind: 'link', ...place, mode: 0o777, target })
@@ -69,5 +72,5 @@ export function packFiles(root: string, source: string): Buffer {
 }
 
 function isOutside(folder: string, path: string): boolean {
-  return relative(folder, path).split('/', 1)[0] === '..'
+  return pathBelow(folder, path) === undefined
 }

@@ -6,6 +6,7 @@ import { LIMITS } from '../../../api/limits.ts'
 import { PART_BYTES, PROJECT_PATH_LABEL, packedTargetText } from '../../../api/project-files.ts'
 import type { SecretReference, SecretSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { slashed } from '../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { DesiredStack } from './desired-stack.ts'
@@ -44,7 +45,7 @@ export function withProjectFiles(
       throw new CliError(
         `the mounted files of the project have more than ${bytesSize(LIMITS.projectFileBytes)} together: ${SMALLER_MOUNTS}`,
       )
-    const secrets = split(stack, relative(root, source) || '.', pack)
+    const secrets = split(stack, slashed(relative(root, source)) || '.', pack)
     bySource.set(source, secrets)
     return secrets
   }

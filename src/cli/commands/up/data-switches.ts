@@ -1,17 +1,18 @@
 // Refuses a deployment that would give a service other data than it has. Under Compose the data lies in the folder, so it follows a
 // rename. Here it lies in a volume that is named after the path, and the folder is out of date. Pure.
 
-import { join, relative, resolve } from 'node:path/posix'
+import { join, resolve } from 'node:path/posix'
 import { packedMounts } from '../../../api/project-files.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { pathBelow } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { isFile, isInside, type MountedPath } from './mounted-paths.ts'
+import { isFile, type MountedPath } from './mounted-paths.ts'
 import { fileVolume, firstVolumeName, folderVolume, isVolumeInside } from './volume-names.ts'
 
 /** A project that is about to be deployed, and what the cluster has of it. */
@@ -157,9 +158,10 @@ function leavingLine(source: string): string {
 function splitFolders(stack: string, outer: MountedPath, paths: readonly MountedPath[]): readonly string[] {
   if (outer.kind !== 'data') return []
   return paths.flatMap(({ path, name, volume, uses }) => {
-    if (volume?.folder !== path || volume.name === outer.volume?.name || !isInside(outer.path, path)) return []
+    const inside = pathBelow(outer.path, path)
+    if (volume?.folder !== path || volume.name === outer.volume?.name || !inside) return []
     return outer.uses.flatMap(({ service, mount }) => {
-      const target = join('/', mount.target ?? '', relative(outer.path, path))
+      const target = join('/', mount.target ?? '', inside)
       if (uses.some((use) => use.service === service && resolve('/', use.mount.target ?? '') === target)) return []
       const line = quote(`${name}:${target}${mount.read_only ? ':ro' : ''}`)
       return `service ${scopedName(stack, service)} would see an old copy of ${printable(name)} in ${printable(outer.name)}, because the data is in the volume ${scopedName(stack, volume.name)}.\nGive the service the mount ${line}, in place of that of ${printable(outer.name)} or beside it.`

@@ -2,10 +2,11 @@
 // already, and else from the rules in mount-kind.ts.
 
 import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
-import { dirname, isAbsolute, join, posix, relative, resolve, sep } from 'node:path'
+import { dirname, isAbsolute, posix, relative, resolve } from 'node:path'
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
+import { IS_WINDOWS, pathBelow, resolveSource, slashed } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { chosenMountKinds, chosenVolumes, type MountKind } from '../../compose/compose-keys.ts'
@@ -90,7 +91,13 @@ export function mountedPaths(
     if (kind) return { kind, reason: `set in x-swarmctl.${kind === 'data' && named.has(path) ? 'volumes' : 'mounts'}` }
     if (!isLocal) return { kind: 'node', reason: 'an absolute path' }
     const writableAt = writableTargets(source)
-    const verdict = mountKind({ path, found, writableAt, isBuildContext: contexts.has(path), overlapsData })
+    const verdict = mountKind({
+      path: slashed(path),
+      found,
+      writableAt,
+      isBuildContext: contexts.has(path),
+      overlapsData,
+    })
     const wasData = verdict.kind === 'files' && deployed.hasVolume(ownVolume(source))
     return wasData ? { kind: 'data', reason: 'its volume exists' } : verdict
   }
@@ -120,10 +127,11 @@ function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<st
   const binds = [...model.services].flatMap(([service, { volumes = [] }]) =>
     volumes.filter(({ type }) => type === 'bind').map((mount): PathUse => ({ service, mount })),
   )
-  const sources = [...groupBy(binds, ({ mount }) => resolve(mount.source ?? ''))].map(([path, uses]): Source => {
+  const sources = [...groupBy(binds, ({ mount }) => resolveSource(mount.source ?? ''))].map(([path, uses]): Source => {
     const written = uses.map(({ mount }) => mount.written ?? '').find((text) => !isAbsolute(text))
     const isOwn = isOfProject(project.root, path)
-    const isLocal = isOwn || written !== undefined
+    // No node has a drive of Windows.
+    const isLocal = isOwn || written !== undefined || (IS_WINDOWS && !path.startsWith('/'))
     const name = isLocal ? nameOf(path, project, !isOwn && written?.startsWith('~') === true) : path
     const isRead = chosen.has(path) ? chosen.get(path) !== 'node' : isLocal
     return { path, name, isLocal, uses, found: isRead ? examine(path, uses[0]!) : 'nothing' }
@@ -132,12 +140,13 @@ function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<st
 }
 
 function nameOf(path: string, { root, home }: Project, isOfHome: boolean): string {
-  if (isOfHome && home !== undefined) return posix.join('~', relative(home, path))
-  const name = relative(root, path)
+  if (isOfHome && home !== undefined) return posix.join('~', slashed(relative(home, path)))
+  const name = slashed(relative(root, path))
   return name === '' ? '.' : isWithin(root, path) ? `./${name}` : name
 }
 
 function pathOf(name: string, { root, home }: Project): string {
+  if (name.startsWith('/')) return resolveSource(name)
   return resolve(root, name.startsWith('~') && home !== undefined ? home + name.slice(1) : name)
 }
 
@@ -166,7 +175,7 @@ function isEmptyFolder(path: string): boolean {
 }
 
 function writableTargets({ uses }: Source): readonly string[] {
-  return uses.filter(({ mount }) => !mount.read_only).map(({ mount }) => resolve('/', mount.target ?? ''))
+  return uses.filter(({ mount }) => !mount.read_only).map(({ mount }) => posix.resolve('/', mount.target ?? ''))
 }
 
 /** The endings of files that a program reads. If such a path is missing, the user has left out a step of the project's set-up. */
@@ -248,5 +257,5 @@ export function isOfProject(root: string, path: string): boolean {
   return root !== dirname(root) && isWithin(root, path)
 }
 
-export const isInside = (folder: string, path: string): boolean => path !== folder && path.startsWith(join(folder, sep))
-const isWithin = (folder: string, path: string): boolean => path === folder || isInside(folder, path)
+export const isInside = (folder: string, path: string): boolean => Boolean(pathBelow(folder, path))
+const isWithin = (folder: string, path: string): boolean => pathBelow(folder, path) !== undefined

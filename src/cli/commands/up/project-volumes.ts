@@ -2,6 +2,7 @@
 
 import { basename, isAbsolute, relative, resolve } from 'node:path'
 import { VOLUME } from '../../../api/settings/volumes.ts'
+import { resolveSource, slashed } from '../../../lib/files/local-path.ts'
 import { compact } from '../../compose/fields.ts'
 import type { ComposeModel, ServiceModel, VolumeModel, VolumeMountModel } from '../../compose/model.ts'
 import { isOfProject, type MountedPath } from './mounted-paths.ts'
@@ -22,7 +23,7 @@ export function withBoundFolders(model: ComposeModel, root: string): ComposeMode
     const { driver, driver_opts: options } = (mount.type === 'volume' && model.volumes.get(mount.source ?? '')) || {}
     const device = options?.get('device')
     if (!device || (driver || 'local') !== 'local' || !options?.get('o')?.split(',').includes('bind')) return mount
-    if (isAbsolute(device) && !isOfProject(root, resolve(device))) return mount
+    if (isAbsolute(device) && !isOfProject(root, resolveSource(device))) return mount
     const { volume: { subpath = '', nocopy = false } = {} } = mount
     return { ...mount, type: 'bind', source: resolve(root, device, subpath), written: device, volume: { nocopy } }
   })
@@ -56,7 +57,7 @@ export function withStayingTasks(model: ComposeModel): ComposeModel {
 
 /** Where data lies in its volume. A single file lies in a volume of its own under its name. */
 export function subpathOf({ path, found, volume }: MountedPath): string {
-  const inside = relative(volume?.folder ?? path, path)
+  const inside = slashed(relative(volume?.folder ?? path, path))
   return inside === '' && (found === 'file' || found === 'empty file') ? basename(path) : inside
 }
 

@@ -5,9 +5,9 @@
 import { type BigIntStats, existsSync, type FSWatcher, lstatSync, readdirSync, watch } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { pathBelow } from '../../../../lib/files/local-path.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { pathBelow } from './path-patterns.ts'
 
 /** A path that was created, written or deleted. */
 export interface FileChange {
@@ -173,5 +173,5 @@ export class FileWatcher {
 
 function existingAbove(path: string): string {
   const above = dirname(path)
-  return existsSync(above) ? above : existingAbove(above)
+  return existsSync(above) || above === path ? above : existingAbove(above)
 }

@@ -2,6 +2,7 @@
 
 import { posix } from 'node:path'
 import { Minimatch } from 'minimatch'
+import { pathBelow, slashed } from '../../../../lib/files/local-path.ts'
 
 const AS_DOCKER = { dot: true, nobrace: true, noext: true, nonegate: true, nocomment: true }
 
@@ -18,7 +19,7 @@ export class PathPatterns {
       if (text === '') return []
       // In Docker, `**.log` also matches in subfolders, although `**` is not a whole path segment.
       const glob = posix
-        .normalize(text)
+        .normalize(slashed(text))
         .replace(/^\/+|\/+$/g, '')
         .replace(/(^|\/)\*\*(?=[^/])/g, '$1**/*')
       return [{ glob: new Minimatch(glob === '.' ? '**' : glob, AS_DOCKER), isException }]
@@ -49,11 +50,4 @@ export class PathPatterns {
     const names = parts.map((_, at) => parts.slice(0, at + 1).join('/')).filter((name) => name !== '')
     return this.#patterns.findLastIndex(({ glob }) => names.some((name) => glob.match(name)))
   }
-}
-
-/** `path` relative to `folder`: '' for the folder itself, undefined for a path outside. Both are absolute and normalized. */
-export function pathBelow(folder: string, path: string): string | undefined {
-  if (path === folder) return ''
-  const start = folder === '/' ? folder : `${folder}/`
-  return path.startsWith(start) ? path.slice(start.length) : undefined
 }

@@ -2,6 +2,7 @@
 
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
+import { pathBelow, resolveSource } from '../../../../lib/files/local-path.ts'
 import { isRemoteContext } from '../../../compose/load-build.ts'
 import { loadWatch, type WatchModel } from '../../../compose/load-watch.ts'
 import type { BuildModel, ServiceModel } from '../../../compose/model.ts'
@@ -9,7 +10,7 @@ import { ComposeError, place } from '../../../compose/node.ts'
 import { orExplain } from '../../../line/cli-error.ts'
 import type { Environment } from '../../../line/flags.ts'
 import { readText } from '../../../line/text-file.ts'
-import { PathPatterns, pathBelow } from './path-patterns.ts'
+import { PathPatterns } from './path-patterns.ts'
 import type { WatchRule } from './watch-rule.ts'
 
 /** @throws {CliError} */
@@ -57,13 +58,14 @@ function requireBuild(service: string, { build }: ServiceModel, { action, at }: 
 
 function isBound({ volumes = [] }: ServiceModel, path: string): boolean {
   return volumes.some(
-    ({ type, source = '' }) => type === 'bind' && pathBelow(withoutLinks(resolve(source)), path) !== undefined,
+    ({ type, source = '' }) => type === 'bind' && pathBelow(withoutLinks(resolveSource(source)), path) !== undefined,
   )
 }
 
-/** Resolves the symbolic links in a path, even if the path does not exist yet. */
+/** Resolves the symbolic links in a path, even if the path does not exist yet. The native call also corrects the letter case. */
 function withoutLinks(path: string): string {
-  return existsSync(path) ? realpathSync(path) : join(withoutLinks(dirname(path)), basename(path))
+  if (existsSync(path)) return realpathSync.native(path)
+  return path === dirname(path) ? path : join(withoutLinks(dirname(path)), basename(path))
 }
 
 function dockerignoreOf({ directory, context = '.', dockerfile = 'Dockerfile' }: BuildModel): PathPatterns | undefined {

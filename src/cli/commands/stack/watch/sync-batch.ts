@@ -10,11 +10,12 @@ import {
   realpathSync,
   type Stats,
 } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, posix } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type Headers, pack } from 'tar-stream'
 import { LIMITS } from '../../../../api/limits.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { containerMode, slashed } from '../../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../../lib/go-text/units.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { CliError } from '../../../line/cli-error.ts'
@@ -49,10 +50,10 @@ export function readBatch(copies: readonly Copy[], warn: (text: string) => void)
   for (const { source, target } of reachable.toSorted((a, b) => compareText(a.target, b.target))) {
     try {
       const stats = lstatSync(source)
-      const header = { mode: stats.mode & 0o777, mtime: stats.mtime }
+      const header = { mode: containerMode(stats.mode & 0o777), mtime: stats.mtime }
       if (stats.isDirectory()) written.push({ target, header: { ...header, type: 'directory' } })
       if (stats.isSymbolicLink()) {
-        written.push({ target, header: { ...header, type: 'symlink', linkname: readlinkSync(source) } })
+        written.push({ target, header: { ...header, type: 'symlink', linkname: slashed(readlinkSync(source)) } })
       }
       if (stats.isFile()) written.push({ target, header, data: readWithoutLink(source) })
     } catch (error) {
@@ -62,7 +63,7 @@ export function readBatch(copies: readonly Copy[], warn: (text: string) => void)
     }
   }
   const gone = new Set(deleted)
-  return { deleted: deleted.filter((target) => !gone.has(dirname(target))), written }
+  return { deleted: deleted.filter((target) => !gone.has(posix.dirname(target))), written }
 }
 
 /** Packs the written paths into a tar archive, with names relative to the container's root. */
@@ -89,7 +90,7 @@ function statsOf(path: string): Stats | undefined {
 function isBehindLink(path: string): boolean {
   const above = dirname(path)
   const stats = statsOf(above)
-  if (!stats) return isBehindLink(above)
+  if (!stats) return above !== path && isBehindLink(above)
   try {
     return !stats.isDirectory() || realpathSync.native(above) !== above
   } catch {

@@ -1,10 +1,11 @@
 // Decides what a changed file means for each service.
 
-import { posix } from 'node:path'
+import { basename, posix } from 'node:path'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
+import { pathBelow } from '../../../../lib/files/local-path.ts'
 import type { WatchAction, WatchExec } from '../../../compose/load-watch.ts'
 import type { FileChange } from './file-watcher.ts'
-import { type PathPatterns, pathBelow } from './path-patterns.ts'
+import type { PathPatterns } from './path-patterns.ts'
 
 export interface WatchRule {
   /** the service's name in the Compose file */
@@ -75,7 +76,7 @@ export function reactionsTo(rules: readonly WatchRule[], changes: readonly FileC
 /** The path in the container for a changed path. A single watched file is copied to `target` itself, unless that is written as a folder. */
 function targetOf(target: string, watched: string, source: string): string {
   const isFolder = /(?:^|\/)\.{0,2}$/.test(target)
-  return posix.resolve('/', target, pathBelow(watched, source) || (isFolder ? posix.basename(source) : ''))
+  return posix.resolve('/', target, pathBelow(watched, source) || (isFolder ? basename(source) : ''))
 }
 
 function isTemporary(name: string): boolean {
