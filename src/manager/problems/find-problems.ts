@@ -10,6 +10,7 @@ import { backupHints, backupProblems } from './backups.ts'
 import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
+import { heldLevelHints } from './held-level.ts'
 import { jobProblem } from './jobs.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, clonedNodes, noLeader, silentNodes } from './nodes.ts'
@@ -45,7 +46,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
-  const hints = facts.hasLeader ? backupHints(view, stacks) : []
+  const hints = facts.hasLeader ? [...(stacks ? [] : heldLevelHints(view)), ...backupHints(view, stacks)] : []
   return {
     Problems: firstOfEachKey(found)
       .map((problem) => ({ ...(onsets?.keep(problem, nowMs) ?? problem), Cause: oneLine(problem.Cause) }))
