@@ -312,6 +312,8 @@ export type ManagerMessage =
        * listed. Older managers omit this field.
        */
       readonly keptImages?: readonly string[]
+      /** The images that `backup recover` has loaded. A worker asks for them even if a registry refuses them. */
+      readonly recoveredImages?: readonly string[]
       /** the paths on which the worker reports in `NodeDescription.BindSources`; undefined if there are none, and from older managers */
       readonly bindSources?: readonly string[]
       /** limits for the logs of ended tasks; older managers omit this, and the worker then uses the defaults */

@@ -90,6 +90,7 @@ export class ClusterNode {
   readonly #logs: LogKeeper
   readonly #builtImages: BuiltImageSweep
   #keptImages: readonly string[] | undefined
+  #recoveredImages: readonly string[] = []
   readonly managerRole: ManagerRole
   readonly client: PeerClient
   readonly externalSigner: ExternalSigner
@@ -157,6 +158,7 @@ export class ClusterNode {
       beforeRemoval: (container, signal) => this.#logs.beforeRemoval(container, signal),
       endedTasks: () => dataPlane.endedTasks(),
       imageFromPeer: (request, signal) => this.#agent.imageFromPeer(request, signal),
+      isRecoveredImage: (image) => this.#recoveredImages.includes(image),
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
       ...(options.roleSockets && { roleSockets: options.roleSockets }),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
@@ -479,6 +481,7 @@ export class ClusterNode {
       .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not save the managers'))
     this.#taskSocket = taskSocket
     this.#keptImages = keptImages
+    this.#recoveredImages = message.recoveredImages ?? []
     this.#logs.set(message.keptLogs ?? keptLogSettings(undefined))
     this.#cleanUp.set(cleanUp, keptImages && withVariantNames(keptImages))
     if (role === this.managerRole.role && this.#hasTrust(message)) return

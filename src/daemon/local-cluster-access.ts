@@ -1,6 +1,7 @@
 // Implements ClusterAccess, the API server's interface to the daemon, with the cluster node that runs on this machine.
 
 import type { ClientRequest, RequestOptions } from 'node:http'
+import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import type { DiskPressure } from '../api/disk-pressure.ts'
 import type { KeptLogsRequest, ManagerAddress } from '../api/dispatcher.ts'
@@ -19,6 +20,7 @@ import type { StoreView } from '../manager/store/types.ts'
 import { makeJoinToken } from '../manager/trust/join-token.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import type { StoredSnapshot } from '../raft/raft-storage.ts'
+import { ResticRepository } from '../worker/backups/restic-repository.ts'
 import { type OwnData, ownData } from '../worker/tasks/own-data.ts'
 import type { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import type { AttachmentAccess, ClusterAccess } from './api/cluster-access.ts'
@@ -35,10 +37,13 @@ const INVENTORY_MS = 10_000
 
 export class LocalClusterAccess implements ClusterAccess {
   readonly #swarmd: Swarmd
-  readonly #options: Pick<Machine, 'dataPlane' | 'disk' | 'localApi' | 'clock' | 'random'>
+  readonly #options: Pick<Machine, 'dataPlane' | 'disk' | 'localApi' | 'execRoot' | 'clock' | 'random'>
   readonly #reads = new Histogram()
 
-  constructor(swarmd: Swarmd, options: Pick<Machine, 'dataPlane' | 'disk' | 'localApi' | 'clock' | 'random'>) {
+  constructor(
+    swarmd: Swarmd,
+    options: Pick<Machine, 'dataPlane' | 'disk' | 'localApi' | 'execRoot' | 'clock' | 'random'>,
+  ) {
     this.#swarmd = swarmd
     this.#options = options
   }
@@ -107,6 +112,11 @@ export class LocalClusterAccess implements ClusterAccess {
 
   records(): DesiredState | undefined {
     return this.#swarmd.node?.records()
+  }
+
+  restic(): ResticRepository {
+    const { execRoot, clock, random } = this.#options
+    return new ResticRepository({ runDirectory: join(execRoot, 'recovery'), clock, random })
   }
 
   nodeVolumes(): EngineVolumes {

@@ -176,7 +176,14 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     random,
     log,
   })
-  const cluster = new LocalClusterAccess(swarmd, { dataPlane, disk, localApi: () => server.dial(), clock, random })
+  const cluster = new LocalClusterAccess(swarmd, {
+    dataPlane,
+    disk,
+    localApi: () => server.dial(),
+    execRoot: options.execRoot,
+    clock,
+    random,
+  })
   const guard =
     options.tls.kind === 'cluster'
       ? new AccessGuard({ cluster, verify: options.tls.verify, clock, random, log })

@@ -110,6 +110,10 @@ export class ApiCluster implements ClusterAccess {
     return { commands, links, surveyor, keeper: new VolumeKeeper({ ...options, links, surveyor }) }
   }
 
+  restic(): never {
+    throw new Error('these tests run no restic')
+  }
+
   nodeVolumes(): never {
     throw new CodedError('ENGINE_UNAVAILABLE', 'there is no engine')
   }

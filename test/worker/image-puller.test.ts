@@ -158,7 +158,10 @@ function fetching(image: string, peerProblem = '') {
     return peerProblem
   }
   const wanted = { serviceId: 'web', image, registryAuth: '', policy: 'always' } as const
-  return { asked, result: new ImageFetcher(puller, silentLog).fetch(wanted, askPeers, never) }
+  return {
+    asked,
+    result: new ImageFetcher(puller, silentLog, (name) => name === 'recovered:1').fetch(wanted, askPeers, never),
+  }
 }
 
 async function failPull(error: string): Promise<void> {
@@ -174,6 +177,13 @@ t.test('a peer sends the image if the registry fails, and the copy of a digest n
   const later = fetching(image)
   t.same(await later.result, await first.result)
   t.same([first.asked, later.asked, pulls], [[true], [], []])
+})
+
+t.test('after a refusal, a peer is asked for an image that a recovery has loaded', async (t) => {
+  const { asked, result } = fetching('recovered:1', 'no manager that is up has the image')
+  await failPull('pull access denied for recovered, repository does not exist')
+  t.match(await result, { kind: 'missing', problem: /; no manager that is up has the image$/ })
+  t.same(asked, [false])
 })
 
 t.test('after a refusal, neither a peer nor the earlier copy of a tag counts', async (t) => {

@@ -7,6 +7,8 @@ export interface RecoverRequest {
   readonly Access?: RepositoryAccess
   /** The state must not be newer than this (RFC 3339). */
   readonly At?: string
+  /** the id of the state's snapshot, or its beginning */
+  readonly Snapshot?: string
   /** the writer of the state, if the repository has several clusters */
   readonly Cluster?: string
   readonly Rehearsal?: boolean

@@ -1,5 +1,6 @@
 // Every route that swarmd answers itself.
 
+import { recoverRoutes } from './cluster/backups/recover-route.ts'
 import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { builtImageRoutes } from './cluster/images/built-image-routes.ts'
 import { imagePushRoutes } from './cluster/images/image-push.ts'
@@ -76,6 +77,7 @@ export function apiRoutes(
     ...userRoutes(server),
     ...channelRoutes(server),
     ...restoreRoutes(server),
+    ...recoverRoutes(server),
     ...supportRoutes(supportBundle),
     ...containerRoutes(server),
     ...plainContainerRoutes(server),

@@ -18,6 +18,7 @@ import type { VolumeLoops } from '../../manager/control/volumes/volume-maintenan
 import type { StoreView } from '../../manager/store/types.ts'
 import type { DesiredState } from '../../overlay/records/desired-state.ts'
 import type { StoredSnapshot } from '../../raft/raft-storage.ts'
+import type { NodeBackups } from '../../worker/backups/node-backups.ts'
 import type { ContainerNetworks, NetworkNeeds } from '../../worker/docker/task-networks.ts'
 import type { Attached } from '../../worker/network/attachments.ts'
 import type { OwnData } from '../../worker/tasks/own-data.ts'
@@ -32,6 +33,7 @@ export interface ClusterAccess
     NetworkAccess,
     StreamAccess,
     VolumeAccess,
+    ResticAccess,
     DiskAccess {}
 
 export interface StateAccess {
@@ -167,6 +169,11 @@ export interface VolumeAccess {
   nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
   /** undefined on a machine that is in no cluster */
   pauseGate?(): EngineVolumes['pauseGate'] | undefined
+}
+
+/** restic on this machine, also while it is in no cluster. */
+export interface ResticAccess {
+  restic(): Pick<NodeBackups, 'open' | 'probe' | 'list' | 'fetchFile'>
 }
 
 /** This machine's disks: how full they are, and the snapshots of the cluster's state on them. */

@@ -10,17 +10,30 @@ import type { StoreView } from '../store/types.ts'
 import { accessOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 
+interface ListContext {
+  readonly view: StoreView
+  readonly commands: NodeCommands
+  readonly signal: AbortSignal
+}
+
 /** The oldest comes first. Runs are ordered by their numbers, so that a wrong clock does not count. */
-export async function listSnapshots(
-  context: { readonly view: StoreView; readonly commands: NodeCommands; readonly signal: AbortSignal },
+export async function listSnapshots(context: ListContext, repository: Repository): Promise<readonly Snapshot[]> {
+  return (await listWithRelatives(context, repository)).own
+}
+
+/** `ofRelatives` are the snapshots of clusters with the same id: the original of a recovered cluster, or one recovered from this one. */
+export async function listWithRelatives(
+  context: ListContext,
   repository: Repository,
-): Promise<readonly Snapshot[]> {
+): Promise<{ readonly own: readonly Snapshot[]; readonly ofRelatives: readonly Snapshot[] }> {
   const { view, commands, signal } = context
-  const all = await onRepositoryNode(context, (nodeId) =>
+  const listed = await onRepositoryNode(context, (nodeId) =>
     new BackupCommands(commands, nodeId, signal).list({ repository: accessOf(repository) }),
   )
   const clusterId = view.cluster()?.id ?? ''
-  return all
-    .filter((snapshot) => snapshot.clusterId === clusterId && isOwnSnapshot(snapshot, repository.recovery, clusterId))
+  const all = listed
+    .filter((snapshot) => snapshot.clusterId === clusterId)
     .sort((a, b) => a.number - b.number || a.timeMs - b.timeMs || compareText(a.id, b.id))
+  const isOwn = (snapshot: Snapshot): boolean => isOwnSnapshot(snapshot, repository.recovery, clusterId)
+  return { own: all.filter(isOwn), ofRelatives: all.filter((snapshot) => !isOwn(snapshot)) }
 }

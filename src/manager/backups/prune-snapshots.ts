@@ -13,7 +13,7 @@ import { sleep } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { labelsInEffect } from './coverage.ts'
 import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
-import { listSnapshots } from './list-snapshots.ts'
+import { listWithRelatives } from './list-snapshots.ts'
 import { accessOf, backupOf, changeRepository, requireRepository } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import type { StepContext } from './run-steps.ts'
@@ -30,7 +30,10 @@ export async function pruneSnapshots(context: StepContext): Promise<string> {
   if (run.steps.state?.hasFailed !== false) return ''
   // An older snapshot may be the only whole one.
   if (repository.readBack?.damage) return 'put off, because the repository is damaged'
-  const expired = expiredSnapshots(await listSnapshots(context, repository), retentionOf(view, run.number))
+  const { own, ofRelatives } = await listWithRelatives(context, repository)
+  // A recovered cluster and its original share their earlier snapshots, and the other one's states may still name some.
+  const shared = new Set(ofRelatives.flatMap((one) => (one.kind === 'state' ? one.uses : [])))
+  const expired = expiredSnapshots(own, retentionOf(view, run.number)).filter(({ id }) => !shared.has(id.slice(0, 8)))
   if (expired.length === 0 && !repository.hasUnusedData) return ''
   await removeStaleLocks(context)
   // A restore takes no lock, and a prune moves data that it may be reading. restic can be stopped at any moment.

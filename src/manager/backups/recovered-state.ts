@@ -9,6 +9,7 @@ import { allObjects } from '../../api/kinds/kinds.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
+import { Store } from '../store/store.ts'
 import type { StoreView } from '../store/types.ts'
 import type { StateSnapshot } from './last-states.ts'
 import { recoveredService } from './recovered-services.ts'
@@ -32,8 +33,8 @@ const MAX_NOTICES = 100
 /** Kinds that are not taken over as they are. No node is, so the certificate of an old machine that returns is refused. */
 const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 'task', 'volume', 'repository'])
 
-/** @param view the stored state */
-export function recoveredState(view: StoreView, options: RecoveryOptions): BackupState {
+export function recoveredState(stored: StoreView, options: RecoveryOptions): BackupState {
+  const view = withStayingVolumes(stored)
   const { snapshot, listed, access, isRehearsal, wallMs, random } = options
   const repository = requireRepository(view)
   const own = listed.filter(
@@ -64,10 +65,7 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
   return {
     index: view.index,
     objects: [
-      ...allObjects(view)
-        .filter(({ kind }) => !REWRITTEN.has(kind))
-        // In a cluster that 0.1.0 has created, tasks would otherwise start at once, on empty volumes.
-        .map((object) => (object.kind === 'cluster' ? { ...object, volumesStay: true } : object)),
+      ...allObjects(view).filter(({ kind }) => !REWRITTEN.has(kind)),
       ...services.flatMap(({ objects }) => objects),
       ...volumes.flatMap(({ volume }) => volume ?? []),
       {
@@ -77,9 +75,19 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
         run: undefined,
         requestedRunId: undefined,
         succeededAt: repository.run?.hasFailed ? repository.succeededAt : recovery.stateTakenAt,
+        stateStoredAt: recovery.stateTakenAt,
+        failure: undefined,
         servedUntilMs: wallMs,
         recovery,
       },
     ],
   }
+}
+
+/** In a cluster that 0.1.0 has created, tasks would otherwise start at once, on empty volumes. */
+function withStayingVolumes(view: StoreView): StoreView {
+  const store = new Store()
+  const objects = allObjects(view).map((one) => (one.kind === 'cluster' ? { ...one, volumesStay: true } : one))
+  store.restore(view.index, objects)
+  return store
 }

@@ -1,5 +1,6 @@
 // What the leader tells a worker about the cluster as a whole, and about the worker's own node.
 
+import { REPOSITORY_ID } from '../../api/backup/records.ts'
 import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-settings.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import type { ManagerAddress, ManagerMessage } from '../../api/dispatcher.ts'
@@ -21,6 +22,7 @@ export function clusterMessage(
   bindSources: readonly string[],
 ): ManagerMessage {
   const cluster = view.cluster()
+  const recovery = view.get('repository', REPOSITORY_ID)?.recovery
   return {
     kind: 'cluster',
     managers: managerAddresses(view),
@@ -32,6 +34,7 @@ export function clusterMessage(
     taskSocket: taskSocketOf(cluster?.spec),
     cleanUp: cleanUpOf(cluster?.spec),
     keptImages,
+    ...(recovery && { recoveredImages: recovery.images.map(({ name }) => name) }),
     ...(bindSources.length > 0 && { bindSources }),
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,

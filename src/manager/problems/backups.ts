@@ -1,6 +1,7 @@
 // Backups to the repository that are overdue, have failed or cannot be read, and volumes that have no backup.
 
 import type { RunFailure } from '../../api/backup/records.ts'
+import type { Recovery } from '../../api/backup/recovery.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Repository, Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
@@ -110,7 +111,8 @@ function unfinished(
 export function backupHints(view: StoreView, stacks: readonly string[] | undefined): readonly HintJson[] {
   const whole = wholeView(view)
   const repository = repositoryOf(whole)
-  if (!hasFeature(whole.cluster(), 'backups') || repository?.recovery?.isRehearsal) return []
+  if (!hasFeature(whole.cluster(), 'backups')) return []
+  if (repository?.recovery?.isRehearsal) return [rehearsalHint(repository.recovery)]
   const lacking = view
     .list('volume')
     .filter((volume) => !volume.spec.Name.startsWith('/') && !volume.restore && !backupOf(whole, volume))
@@ -130,6 +132,14 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
       ? hint('uncovered', 'storage that backups cannot include', 'Back the data up in another way', '')
       : []),
   ]
+}
+
+function rehearsalHint({ stateTakenAt }: Recovery): HintJson {
+  return {
+    Summary: `this cluster is a rehearsal, recovered from the backup of ${toSecond(stateTakenAt)}`,
+    Advice: 'It sends no notification, runs no schedule, orders no certificate, and only reads the repository.',
+    Command: '',
+  }
 }
 
 function stackOf({ spec, slots, guest }: Volume): string {

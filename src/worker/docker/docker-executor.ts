@@ -92,6 +92,7 @@ export interface DockerExecutorOptions {
   readonly engineProc?: string
   /** Gets a task's image from another node. Resolves with '' on success, and otherwise with the reason. */
   readonly imageFromPeer?: (request: ImageRequest, signal: AbortSignal) => Promise<string>
+  readonly isRecoveredImage?: (image: string) => boolean
   readonly clock: Clock
   readonly log: Log
   /** Returns the socket for a new container that binds /var/run/docker.sock; undefined: the engine's own socket. */
@@ -152,7 +153,8 @@ export class DockerExecutor implements Executor {
     this.#processes = new ContainerProcesses(options.engineProc)
     this.#options = options
     this.#engine = new EngineClient(options.engine)
-    this.#images = new ImageFetcher(new ImagePuller({ engine: this.#engine, clock: options.clock }), options.log)
+    const puller = new ImagePuller({ engine: this.#engine, clock: options.clock })
+    this.#images = new ImageFetcher(puller, options.log, options.isRecoveredImage)
     this.#files = new TaskFiles(options.execRoot)
     this.#hooks = new ContainerHooks(this.#engine, this.#files, options.clock)
     this.#gateway = new HostGateway(this.#engine)

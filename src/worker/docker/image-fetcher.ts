@@ -22,8 +22,11 @@ const UNANSWERED: MissingImage = { kind: 'missing', problem: 'the registry does 
 export class ImageFetcher {
   readonly #puller: ImagePuller
   readonly #log: Log
+  readonly #isRecovered: (image: string) => boolean
 
-  constructor(puller: ImagePuller, log: Log) {
+  /** @param isRecovered whether `backup recover` has loaded the image on a manager */
+  constructor(puller: ImagePuller, log: Log, isRecovered: (image: string) => boolean = () => false) {
+    this.#isRecovered = isRecovered
     this.#puller = puller
     this.#log = log
   }
@@ -78,7 +81,8 @@ export class ImageFetcher {
     const isRegistryDown = end.kind === 'missing' && !end.isRefused
     const problems = end.kind === 'missing' ? [end.problem] : []
     // Ask other nodes before using a copy that was fetched from a node earlier, because the tag may stand for a newer image by now.
-    if (askPeers && (isRegistryDown || comesFromPeers(image, policy))) problems.push(await askPeers(isRegistryDown))
+    if (askPeers && (isRegistryDown || comesFromPeers(image, policy) || this.#isRecovered(image)))
+      problems.push(await askPeers(isRegistryDown))
     const found = await this.#find(isRegistryDown ? [image, copyName(serviceId, image)] : [image], signal)
     const problem = problems.filter((text) => text !== '').join('; ')
     return found ?? { kind: 'missing', problem, isRefused: end.kind === 'missing' && end.isRefused }

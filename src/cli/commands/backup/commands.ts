@@ -3,6 +3,7 @@
 import type { Command } from '../../command.ts'
 import { initCommand, offCommand } from './init.ts'
 import { listCommand } from './list.ts'
+import { recoverCommand } from './recover.ts'
 import { runCommand } from './run.ts'
 
-export const backupCommands: readonly Command[] = [initCommand, listCommand, offCommand, runCommand]
+export const backupCommands: readonly Command[] = [initCommand, listCommand, offCommand, recoverCommand, runCommand]

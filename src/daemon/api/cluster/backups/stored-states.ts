@@ -28,6 +28,14 @@ export interface StateSource {
   readonly signal: AbortSignal
 }
 
+/** An empty text stands for any. */
+export interface WantedState {
+  readonly untilMs: number
+  readonly writer: string
+  /** the beginning of the snapshot's id */
+  readonly id: string
+}
+
 export interface OpenedState {
   readonly snapshot: StateSnapshot
   readonly view: StoreView
@@ -49,15 +57,16 @@ const UNUSABLE: ReadonlySet<string> = new Set([
 
 /**
  * Returns the newest usable state.
- * @param wanted the latest time, and the writer; an empty writer stands for any
  * @throws {CodedError} NOT_FOUND, CONFLICT if the user must choose a cluster, BACKUP_NEWER, the errors of restic
  */
 export async function newestState(
   source: StateSource,
   listed: readonly Snapshot[],
-  wanted: { readonly untilMs: number; readonly writer: string },
+  wanted: WantedState,
 ): Promise<OpenedState> {
-  const all = listed.filter((one) => one.kind === 'state')
+  const all = listed.filter((one) => one.kind === 'state').filter(({ id }) => id.startsWith(wanted.id))
+  if (all.length === 0 && wanted.id)
+    throw new CodedError('NOT_FOUND', 'no state has this id: "restic snapshots --tag kind=state" lists them')
   const left = new Set(
     all.filter(({ timeMs, writer }) => timeMs <= wanted.untilMs && [writer, ''].includes(wanted.writer)),
   )

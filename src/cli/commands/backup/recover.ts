@@ -1,0 +1,106 @@
+// `swarmctl backup recover` brings a whole cluster back from its repository, on a machine that is in no cluster.
+
+import { createInterface } from 'node:readline'
+import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/backup/recover-json.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import { formatTime } from '../../../lib/time/clock.ts'
+import { isTimeZone, localZone } from '../../../lib/time/time-zone.ts'
+import type { Command, Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { type Flags, switchType, textType } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
+import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
+import { parseMoment } from './parse-moment.ts'
+import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
+
+const MAX_NAMED_VOLUMES = 10
+
+async function recover(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
+  const options: RecoverRequest = {
+    ...momentOf(context, flags),
+    Cluster: flags.text('cluster'),
+    Rehearsal: flags.on('rehearsal'),
+    TrustWorkers: flags.on('trust-workers'),
+    ListenAddr: listenAddress(flags),
+    AdvertiseAddr: flags.text('advertise-addr'),
+    DataPathAddr: flags.text('data-path-addr'),
+    Availability: availability(flags),
+  }
+  const body: RecoverRequest = { ...options, Access: await readRepositoryFlags(context, flags, address) }
+  const client = await context.client()
+  const recovered = await follow(context, client, body)
+  context.stdout.write(report(recovered))
+  await warnOfRestoredUsers(context, client)
+  await printJoinCommands(context, client, recovered.NodeID, ['worker'])
+  await printUnlockKey(context, client)
+  context.stdout.write(`"${PROGRAM} status" shows what still waits.\n`)
+  if (recovered.FailedImages.length > 0)
+    throw new CliError(section('The cluster is recovered, but lacks these images:', recovered.FailedImages).trim())
+}
+
+function momentOf({ environment: { TZ }, clock }: Context, flags: Flags): Pick<RecoverRequest, 'At' | 'Snapshot'> {
+  if (!flags.changed('at')) return {}
+  const { AgoMs, ...moment } = parseMoment(flags.text('at'), clock.wallMs(), TZ && isTimeZone(TZ) ? TZ : localZone())
+  return AgoMs === undefined ? moment : { At: formatTime(clock.wallMs() - AgoMs) }
+}
+
+async function follow(context: Context, client: ApiClient, body: RecoverRequest): Promise<RecoveredJson> {
+  const request = client.stream('POST', '/swarmd/backups/recover', { body })
+  const answer = await withUpgradeAdvice('has no backups to a repository', request)
+  const lines = createInterface({ input: answer })
+  // A broken connection ends the lines, and gets the message below.
+  answer.on('error', () => lines.close())
+  lines.on('error', () => {})
+  for await (const text of lines) {
+    const line = JSON.parse(text) as RecoverLine
+    if ('Recovered' in line) return line.Recovered
+    if ('Error' in line) throw new CliError(line.Error)
+    if ('Warning' in line) context.stderr.write(`WARNING: ${line.Warning}\n`)
+    else context.stdout.write(`${line.Progress}\n`)
+  }
+  throw new CliError('the connection to swarmd has ended before the cluster was recovered: repeat the command')
+}
+
+function report({ StateTakenAt, Rehearsal, IsRepeated, Restoring, Unplaced, Notices }: RecoveredJson): string {
+  const volumes = someOf([...new Set(Restoring.map(({ Name }) => Name))].sort(), MAX_NAMED_VOLUMES)
+  return [
+    `The cluster ${IsRepeated ? 'was recovered already,' : 'is recovered'} as of ${StateTakenAt.slice(0, 19)}Z. Its former nodes are given up.\n`,
+    Rehearsal
+      ? 'This is a rehearsal: it sends no notification, runs no schedule, orders no certificate, and only reads the repository.\n'
+      : '',
+    volumes && `Services start when their volumes are restored: ${volumes}\n`,
+    '\n',
+    section('These services wait for a node:', Unplaced),
+    section('Check these:', Notices),
+  ].join('')
+}
+
+function section(title: string, lines: readonly string[]): string {
+  return lines.length === 0 ? '' : `${title}\n${lines.map((line) => `  - ${line}\n`).join('')}\n`
+}
+
+export const recoverCommand: Command = {
+  name: 'recover',
+  usage: '[OPTIONS] REPOSITORY',
+  summary: 'Bring the whole cluster back from its repository, on a new machine',
+  examples: `  swarmctl backup recover s3:https://s3.example.com/shop --password-file key --env-file s3.env
+  swarmctl backup recover /mnt/backups --password-file key --at '2 days ago' --rehearsal`,
+  flags: [
+    ...joinFlags,
+    ...REPOSITORY_FLAGS,
+    {
+      name: 'at',
+      type: textType,
+      help: 'Take the last state up to this time or age, or the snapshot with this ID',
+      shownDefault: 'latest',
+      complete: [],
+    },
+    { name: 'cluster', type: textType, help: 'Recover this cluster, if the repository has several', complete: [] },
+    { name: 'rehearsal', type: switchType, help: 'Try the recovery beside the living cluster, without acting for it' },
+    { name: 'trust-workers', type: switchType, help: 'Also load the images that only a worker had' },
+  ],
+  operands: { min: 1, max: 1 },
+  run: recover,
+}

@@ -1,0 +1,184 @@
+// `backup recover`: makes this machine the only manager of the cluster in a repository. All steps before the last one only read the
+// repository and load images, and the last one stores the whole state at once. So the request can be repeated after any interruption.
+
+import { PassThrough, type Readable } from 'node:stream'
+import type { RecoveredJson, RecoverLine } from '../../../../api/backup/recover-json.ts'
+import type { StoredImage } from '../../../../api/backup/recovery.ts'
+import { IMAGE_FILE } from '../../../../api/backups/commands.ts'
+import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
+import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
+import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { formatTime } from '../../../../lib/time/clock.ts'
+import { recoveredState } from '../../../../manager/backups/recovered-state.ts'
+import { repositoryOf, requireRepository } from '../../../../manager/backups/repository.ts'
+import { unplacedServices } from '../../../../manager/backups/unplaced-services.ts'
+import type { StoreView } from '../../../../manager/store/types.ts'
+import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
+import type { RestoreRequest } from '../../../membership-requests.ts'
+import type { MembershipAccess, ResticAccess } from '../../cluster-access.ts'
+import { engineImage } from '../../engine/image-store.ts'
+import { type ClusterState, isFree, requireManager } from '../../node-state.ts'
+import type { ServerContext } from '../../server-context.ts'
+import { loadStoredImage } from '../images/stored-image.ts'
+import { refuseEnginesSwarm } from '../swarm/swarm-routes.ts'
+import { newestState, type WantedState } from './stored-states.ts'
+
+export interface RecoverOptions {
+  readonly server: ServerContext<MembershipAccess & ResticAccess>
+  readonly state: () => ClusterState
+  /** with the user's password */
+  readonly access: RepositoryAccess
+  readonly node: Omit<RestoreRequest, 'backup' | 'awaitNodesMs'>
+  readonly wanted: WantedState
+  readonly isRehearsal: boolean
+  readonly trustsWorkers: boolean
+  readonly say: (line: RecoverLine) => void
+  readonly signal: AbortSignal
+}
+
+const PASSWORD_BYTES = 32
+/** After these errors the next image would fail too, and a repeated request may succeed. */
+const INTERRUPTIONS: ReadonlySet<string> = new Set(['REPOSITORY_UNREACHABLE', 'ENGINE_UNAVAILABLE'])
+
+/** @throws {CodedError} CONFLICT on a node of another cluster; the errors of restic, `newestState` and `MembershipAccess.restore` */
+export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
+  const { server, state, access, isRehearsal, signal } = options
+  const earlier = isFree(state()) ? undefined : recoveredView(state(), isRehearsal)
+  if (!earlier) await refuseEnginesSwarm(server.engine)
+  const { id, sshHostKeys } = await server.cluster.restic().open({ kind: 'open-repository', access }, signal)
+  const repository: KnownRepository = { ...access, id, ...(sshHostKeys && { sshHostKeys }) }
+  if (earlier && requireRepository(earlier).access.id !== id) throw inCluster()
+  const failedImages = earlier
+    ? await loadImages(options, repository, await lackingImages(options, earlier))
+    : await createCluster(options, repository)
+  const { view, nodeId } = requireManager(state())
+  const { stateTakenAt = '', notices = [] } = requireRepository(view).recovery ?? {}
+  return {
+    NodeID: nodeId,
+    StateTakenAt: stateTakenAt,
+    Rehearsal: isRehearsal,
+    IsRepeated: earlier !== undefined,
+    Restoring: view
+      .list('volume')
+      .flatMap(({ spec, restore }) => (restore ? { Name: spec.Name, TakenAt: restore.takenAt } : [])),
+    Unplaced: unplacedServices(view),
+    Notices: notices,
+    FailedImages: failedImages,
+  }
+}
+
+/** The store of a cluster that an earlier request of the same kind has made. */
+function recoveredView(state: ClusterState, isRehearsal: boolean): StoreView {
+  const recovery = state.kind === 'manager' && repositoryOf(state.view)?.recovery
+  if (!recovery) throw inCluster()
+  if (recovery.isRehearsal === isRehearsal) return state.view
+  if (isRehearsal) throw inCluster()
+  throw new CodedError(
+    'CONFLICT',
+    'this machine is the manager of a rehearsal, which cannot become the real cluster: run "swarmctl swarm leave --force" first',
+  )
+}
+
+function inCluster(): CodedError {
+  return new CodedError('CONFLICT', 'this machine is part of a cluster already: recover on one that is in none')
+}
+
+/** Returns a text for each image that it could not load. */
+async function createCluster(options: RecoverOptions, repository: KnownRepository): Promise<readonly string[]> {
+  const { server, node, isRehearsal, say, signal } = options
+  const { cluster, events, clock, random } = server
+  const restic = cluster.restic()
+  const listed = (await restic.list({ kind: 'list-snapshots', repository }, signal)).flatMap(
+    (one) => parseSnapshot(one) ?? [],
+  )
+  const warn = (Warning: string): void => say({ Warning })
+  const { snapshot, view } = await newestState({ restic, repository, warn, signal }, listed, options.wanted)
+  const stored = requireRepository(view)
+  if (stored.access.id !== repository.id) {
+    throw new CodedError(
+      'FAILED_PRECONDITION',
+      'the state was copied from another repository, so the snapshots that it names are not here: recover from that repository, or from a copy of its files',
+    )
+  }
+  say({ Progress: `Read the state of ${toSecond(formatTime(snapshot.timeMs))}.` })
+  const failedImages = await loadImages(options, repository, stored.images ?? [])
+  const access = await accessForNodes(options, repository, stored.access)
+  const backup = recoveredState(view, { snapshot, listed, access, isRehearsal, wallMs: clock.wallMs(), random })
+  signal.throwIfAborted()
+  await cluster.restore({ ...node, backup, awaitNodesMs: 0 })
+  events.refresh()
+  return failedImages
+}
+
+/** The address and credentials that the user has given now, with the nodes' own key. */
+async function accessForNodes(
+  { server, isRehearsal, signal }: RecoverOptions,
+  given: KnownRepository,
+  { password, keyId }: KnownRepository,
+): Promise<KnownRepository> {
+  const restic = server.cluster.restic()
+  const repository = { ...given, password, keyId }
+  try {
+    await restic.probe({ kind: 'probe-repository', repository }, signal)
+    return repository
+  } catch (error) {
+    if (errorCode(error) !== 'REPOSITORY_PASSWORD' && errorCode(error) !== 'REPOSITORY_OTHER') throw error
+  }
+  if (isRehearsal) {
+    throw new CodedError(
+      'FAILED_PRECONDITION',
+      'the key of the nodes was removed from the repository, and a rehearsal adds none: run "swarmctl backup init" and "backup run" on the real cluster',
+    )
+  }
+  const addedPassword = Buffer.from(server.random.bytes(PASSWORD_BYTES)).toString('hex')
+  const added = await restic.open({ kind: 'open-repository', access: given, addedPassword }, signal)
+  return { ...given, password: addedPassword, keyId: added.keyId }
+}
+
+/** A repeated request must not replace an image that was loaded or pushed since. */
+async function lackingImages({ server }: RecoverOptions, view: StoreView): Promise<readonly StoredImage[]> {
+  const lacking: StoredImage[] = []
+  for (const image of requireRepository(view).images ?? [])
+    if (!(await engineImage(server.engine, image.name))) lacking.push(image)
+  return lacking
+}
+
+async function loadImages(
+  { server, trustsWorkers, say, signal }: RecoverOptions,
+  repository: KnownRepository,
+  images: readonly StoredImage[],
+): Promise<readonly string[]> {
+  const failures: string[] = []
+  for (const image of images) {
+    const { name, snapshotId, isUnverified } = image
+    if (isUnverified && !trustsWorkers) {
+      failures.push(
+        `${name}: only a worker had it. If you trust your workers, repeat the command with --trust-workers.`,
+      )
+      continue
+    }
+    const ended = new AbortController()
+    const read = (): Readable => {
+      const archive = new PassThrough().on('error', () => {})
+      const command = { kind: 'fetch-file', repository, snapshotId, name: IMAGE_FILE } as const
+      void server.cluster
+        .restic()
+        .fetchFile(command, archive, AbortSignal.any([signal, ended.signal]))
+        .then(
+          () => archive.end(),
+          (error: Error) => archive.destroy(error),
+        )
+      return archive
+    }
+    try {
+      await loadStoredImage(server.engine, image, read)
+      say({ Progress: `Loaded the image ${name}.` })
+    } catch (error) {
+      if (signal.aborted || INTERRUPTIONS.has(errorCode(error) ?? '')) throw error
+      failures.push(`${name}: ${errorMessage(error)}. Repeat the command, or build or load the image again.`)
+    } finally {
+      ended.abort()
+    }
+  }
+  return failures
+}

@@ -1,0 +1,170 @@
+// The cluster that `backup recover` makes of a stored state, with the leader's loops.
+
+import t from 'tap'
+import { REPOSITORY_ID } from '../../src/api/backup/records.ts'
+import { isOwnSnapshot } from '../../src/api/backup/recovery.ts'
+import type { Snapshot } from '../../src/api/backups/snapshot-tags.ts'
+import type { Repository } from '../../src/api/objects.ts'
+import { ADMIN } from '../../src/api/rbac/rights.ts'
+import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
+import type { StateSnapshot } from '../../src/manager/backups/last-states.ts'
+import { recoveredState } from '../../src/manager/backups/recovered-state.ts'
+import { requireRepository } from '../../src/manager/backups/repository.ts'
+import { unplacedServices } from '../../src/manager/backups/unplaced-services.ts'
+import { imageSources } from '../../src/manager/dispatcher/image-sources.ts'
+import { updatedService } from '../../src/manager/specs/service-changes.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
+import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
+import { DATA, labelled, places, random, record, report, spec, waitText } from './support/volume-cluster.ts'
+
+const access = { address: '/srv/backups', id: 'repository', password: 'p', environment: {} }
+const ORIGIN = { clusterId: 'cluster', writer: 'cluster', runId: 'run', number: 2, timeMs: 5_000 }
+const STATE: StateSnapshot = { ...ORIGIN, kind: 'state', id: 'state', uses: [] }
+
+function snapshot(id: string, number = 2): Snapshot {
+  const identity = { name: 'data', line: 'line', stack: '', service: 'db', slot: 1, node: 'n1', labels: {} }
+  return { ...ORIGIN, ...identity, kind: 'volume', id, number, sizeBytes: 9, isEmpty: false }
+}
+
+async function original(fields: Partial<Repository> = {}): Promise<SmallCluster> {
+  const c = await SmallCluster.start({ nodes: 1, cluster: { id: 'cluster' } })
+  const meta = { version: 0, createdAt: '', updatedAt: '' }
+  const rest = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: 0, succeededAt: '', ...fields }
+  await c.write([{ kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta, ...rest } }])
+  return c
+}
+
+/** The recovered cluster has the one node `new`. */
+async function recover(c: SmallCluster, listed: readonly Snapshot[] = [], isRehearsal = false): Promise<SmallCluster> {
+  await c.clock.advance(10_000)
+  const next = new SmallCluster(2)
+  await next.clock.advance(c.clock.wallMs() - next.clock.wallMs())
+  const options = { snapshot: STATE, listed: [STATE, ...listed], access, isRehearsal, wallMs: c.clock.wallMs(), random }
+  next.log.restore(recoveredState(c.store, options))
+  await next.addNode('new', { role: 'manager' })
+  next.elect()
+  await next.clock.advance(10_000)
+  return next
+}
+
+async function withVolume(mount: MountSpec, snapshotId?: string): Promise<SmallCluster> {
+  const c = await original()
+  await c.create('db', spec([mount]))
+  await c.untilRunning('db', 1)
+  await report(c, 'n1', {})
+  const figures = { sizeBytes: 9, addedBytes: 9, pauseMs: 0, index: c.store.index }
+  const stored = snapshotId ? { runId: 'run', snapshotId, takenAt: formatTime(5_000), ...figures } : undefined
+  await c.write([updateTo({ ...record(c), backup: { repositoryId: access.id, stored } })])
+  return c
+}
+
+const noticesOf = (c: SmallCluster): string => requireRepository(c.store).recovery?.notices.join('\n') ?? ''
+
+t.test(
+  'a service waits for the snapshot that the state names, not for a newer one that any node could write',
+  async (t) => {
+    const c = await recover(await withVolume(DATA, 'named'), [snapshot('named'), snapshot('newer', 3)])
+    t.same(
+      c.store.list('node').map(({ id }) => id),
+      ['new'],
+    )
+    t.match(record(c).restore, { snapshotId: 'named', isForLoss: true })
+    t.equal(await places(c), '', 'also in a cluster whose tasks do not stay with their volumes by default')
+    t.match(waitText(c), 'waiting for the volume data to be restored')
+    t.match(noticesOf(c), 'Volume data has a newer snapshot')
+  },
+)
+
+t.test('a service whose volume is in no backup waits, and the notice says why', async (t) => {
+  const cases = [
+    ['it has opted out', await withVolume(labelled({ backup: 'false' }), 'outdated')],
+    ['no run has stored it', await withVolume(DATA)],
+    ['its snapshot was removed from the repository', await withVolume(DATA, 'removed')],
+  ] as const
+  for (const [reason, stored] of cases) {
+    const c = await recover(stored, [snapshot('outdated')])
+    t.equal(await places(c), '')
+    t.match(noticesOf(c), `is not restored: ${reason}. db will wait for it: \`swarmctl volume rm --force n1/data\``)
+  }
+})
+
+t.test('a service that has written to a folder waits until an update is forced', async (t) => {
+  const stored = await original()
+  await stored.changeNode('n1', ({ description }) => ({
+    description: { ...description, BindSources: { '/srv': 'local' } },
+  }))
+  await stored.create('db', spec([{ Type: 'bind', Source: '/srv', Target: '/data' }]))
+  const c = await recover(stored)
+  const update = (change: ServiceSpec['TaskTemplate']): Promise<void> =>
+    c.changeService('db', (db) => {
+      const next = { ...db.spec, TaskTemplate: { ...db.spec.TaskTemplate, ...change } }
+      return updatedService({ wallMs: 0, rights: ADMIN }, db, next, { registryAuth: '', registryAuthFrom: '' })
+    })
+  await update({ Placement: { Constraints: ['node.role==manager'] } })
+  t.equal(await places(c), '')
+  t.match(waitText(c), 'its data in /srv is in no backup')
+  await update({ ForceUpdate: 1 })
+  t.equal(await places(c), 'new')
+})
+
+t.test('servers start again whatever their restart policy says, and finished work does not', async (t) => {
+  const stored = await original()
+  const once = { RestartPolicy: { Condition: 'none' } } as const
+  const job = { jobStatus: { iteration: 0, lastExecution: '' } }
+  await stored.create('server', replicatedSpec(1, { TaskTemplate: once }))
+  await stored.create('once', replicatedSpec(1, { image: 'exit=100', TaskTemplate: once }))
+  await stored.create('everywhere', replicatedSpec(1, { image: 'exit=100', Mode: { GlobalJob: {} } }), job)
+  await stored.create('halfway', replicatedSpec(1, { Mode: { ReplicatedJob: {} } }), job)
+  const c = await recover(stored)
+  await c.clock.advance(90_000)
+  t.same(
+    c.store.tasksOfNode('new').map(({ serviceId }) => serviceId),
+    ['server'],
+  )
+  t.match(noticesOf(c), /^halfway had not finished, and does not go on/)
+})
+
+t.test("only a rehearsal runs no schedule, and does not write to the original's file server", async (t) => {
+  const stored = await original()
+  const Labels = { 'io.swarmctl.schedule': '@every 1m' }
+  const jobStatus = { iteration: 0, lastExecution: '', isIdle: true } as const
+  await stored.create('tick', replicatedSpec(1, { image: 'exit=100', Labels, Mode: { ReplicatedJob: {} } }), {
+    jobStatus,
+  })
+  await stored.create('db', spec([{ ...DATA, VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }]))
+  for (const [isRehearsal, started] of [
+    [true, []],
+    [false, ['db', 'tick']],
+  ] as const) {
+    const c = await recover(stored, [], isRehearsal)
+    await c.clock.advance(180_000)
+    t.same([...new Set(c.store.tasksOfNode('new').map(({ serviceId }) => serviceId))].sort(), started)
+  }
+})
+
+t.test('constraints that no node meets are named with their remedies', async (t) => {
+  const stored = await original()
+  const Constraints = ['node.role==manager', 'node.hostname == n1', 'node.labels.disk==ssd']
+  await stored.create('db', replicatedSpec(1, { TaskTemplate: { Placement: { Constraints } } }))
+  t.match(unplacedServices((await recover(stored)).store), [
+    "db needs a node with node.hostname == n1: join such a machine, or run `swarmctl service update --detach --constraint-rm 'node.hostname == n1' db`.",
+    'db needs a node with node.labels.disk==ssd: run `swarmctl node update --label-add disk=ssd NODE`, or',
+  ])
+})
+
+t.test('a recovered image goes to the service that had it, and to no other', async (t) => {
+  const stored = await original({ images: [{ name: 'ok', id: '', fingerprint: '', snapshotId: 'image' }] })
+  await stored.create('own', replicatedSpec(1))
+  const c = await recover(stored)
+  await c.create('other', replicatedSpec(1))
+  await c.untilRunning('other', 1)
+  const kindFor = (id: string): string => imageSources(c.store, 'new', { taskId: c.running(id)[0]!.id }).kind
+  t.same([kindFor('own'), kindFor('other')], ['allowed', 'refused'])
+})
+
+t.test('the history has what the original stored before the recovery, but nothing since', async (t) => {
+  const { recovery } = requireRepository((await recover(await original())).store)
+  const isOwn = (writer: string, timeMs: number): boolean => isOwnSnapshot({ writer, timeMs }, recovery, 'cluster')
+  t.same([isOwn('cluster', 5_000), isOwn('cluster', 5_001), isOwn(recovery?.writer ?? '', 9_000)], [true, false, true])
+})
