@@ -99,6 +99,7 @@ const TONES: Readonly<Record<VolumeJson['State'], Tone>> = {
   unused: 'idle',
   kept: 'idle',
   moving: 'busy',
+  restoring: 'busy',
   missing: 'critical',
   unreachable: 'critical',
   diverged: 'critical',
