@@ -1,7 +1,15 @@
 // The commands of `swarmctl cluster`, which work on the cluster's machines over ssh.
 
 import type { Command } from '../../command.ts'
+import { clusterRemove } from './remove/command.ts'
 import { clusterReboot } from './rolling/reboot.ts'
 import { clusterUpgrade } from './rolling/upgrade.ts'
+import { clusterAdd, clusterCreate } from './setup/commands.ts'
 
-export const clusterCommands: readonly Command[] = [clusterReboot, clusterUpgrade]
+export const clusterCommands: readonly Command[] = [
+  clusterAdd,
+  clusterCreate,
+  clusterReboot,
+  clusterRemove,
+  clusterUpgrade,
+]

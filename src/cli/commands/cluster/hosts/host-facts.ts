@@ -35,6 +35,8 @@ export interface HostFacts {
   /** such as `2.36`; '' with another C library */
   readonly glibc: string
   readonly hasSystemd: boolean
+  /** the user of the login, if that is neither root nor in the group `docker`; otherwise '' */
+  readonly userWithoutAccess: string
   readonly packager: 'apt' | 'rpm' | 'none'
   /** the programs of swarmd's data plane that are not installed */
   readonly missingPrograms: readonly string[]
@@ -44,6 +46,8 @@ export interface HostFacts {
   /** the version of the installed swarmd; '' if there is none */
   readonly version: string
   readonly isSwarmdRunning: boolean
+  /** Whether an installation still runs, which a killed command has begun. */
+  readonly isInstalling: boolean
   readonly membership: Membership
   /** such as `2377/tcp` */
   readonly usedPorts: readonly string[]
@@ -51,6 +55,9 @@ export interface HostFacts {
   /** The bounds of how far the host's clock is ahead of this machine's. */
   readonly clockAheadMs: { readonly least: number; readonly most: number }
 }
+
+/** The file that an installation locks while it runs. */
+export const INSTALL_LOCK = '/run/swarmctl-install.lock'
 
 const SCRIPT = `set +e
 exec 2>/dev/null
@@ -61,6 +68,7 @@ uname -m | each machine
 uname -n | each hostname
 each machine-id </etc/machine-id
 each boot-id </proc/sys/kernel/random/boot_id
+[ "\${SUDO_USER:-root}" = root ] || id -nG "$SUDO_USER" | tr ' ' '\\n' | grep -qx docker || echo user "$SUDO_USER"
 getconf GNU_LIBC_VERSION
 [ ! -d /run/systemd/system ] || echo systemd yes
 if has apt-get && has dpkg-deb; then echo packager apt; elif has rpm; then echo packager rpm; fi
@@ -73,6 +81,7 @@ if has dockerd || [ -S /var/run/docker.sock ]; then
   # A request to the socket would start a stopped engine.
   ! systemctl is-active --quiet docker || timeout 20 docker -H unix:///var/run/docker.sock info --format '{{.Swarm.LocalNodeState}}' | each engine-swarm
 fi
+[ ! -f ${INSTALL_LOCK} ] || flock --nonblock ${INSTALL_LOCK} true || echo installing yes
 if has swarmd; then
   swarmd --version | each swarmd
   timeout 20 ${HOST_SWARMCTL} info --format '{{json .Swarm}}' | each swarm
@@ -115,6 +124,7 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
     system: one('system'),
     architecture: ARCHITECTURES[one('machine')] ?? one('machine'),
     glibc: one('glibc'),
+    userWithoutAccess: one('user'),
     hasSystemd: one('systemd') !== '',
     packager: packager === 'apt' || packager === 'rpm' ? packager : 'none',
     missingPrograms: all('missing'),
@@ -128,6 +138,7 @@ export function parseFacts(login: string, output: string, askedMs: number, answe
           },
     version: one('swarmd').split(' ').at(-1) ?? '',
     isSwarmdRunning: Boolean(swarm?.LocalNodeState),
+    isInstalling: one('installing') !== '',
     membership: membershipOf(swarm, one('state') !== ''),
     usedPorts: ['tcp', 'udp'].flatMap((protocol) =>
       all(protocol).map((hex) => `${Number.parseInt(hex, 16)}/${protocol}`),

@@ -31,6 +31,7 @@ export function nodeName(node: NodeJson): string {
 
 /**
  * Logs in to each node, and makes sure that the machine is that node.
+ * @param known the nodes that --ssh may name
  * @returns by node id, the shell or the reason why there is none
  * @throws {CliError} if --ssh is invalid
  */
@@ -39,8 +40,9 @@ export async function openNodes(
   flags: Flags,
   nodes: readonly NodeJson[],
   opener: ShellOpener = new ShellOpener(context),
+  known: readonly NodeJson[] = nodes,
 ): Promise<ReadonlyMap<string, HostShell | HostError>> {
-  const given = givenLogins(flags, nodes)
+  const given = givenLogins(flags, known)
   const { host } = resolveAddress(context.globals, context.environment, context.config)
   const contextUser = loginOfAddress(host)?.user ?? ''
   const opened = await inParallel(nodes, async (node) => {

@@ -1,5 +1,6 @@
 // Brings a package to a host, and installs it there.
 
+import { INSTALL_LOCK } from '../hosts/host-facts.ts'
 import { type HostShell, shellWord, upload } from '../hosts/host-shell.ts'
 import type { HostPackage } from './package-source.ts'
 
@@ -83,7 +84,7 @@ mv -f ./*.deb ${shellWord(path)}`
 export function installScript(path: string): string {
   const install = path.endsWith('.deb') ? WITH_APT : path.endsWith('.rpm') ? WITH_RPM : WITH_SCRIPT
   const log = `${PACKAGE_FOLDER}/install.log`
-  return `file=${shellWord(path)} flock --close ${PACKAGE_FOLDER}/install.lock sh -euc ${shellWord(`exec >${log} 2>&1 </dev/null\n${install}`)} || {
+  return `file=${shellWord(path)} flock --close ${INSTALL_LOCK} sh -euc ${shellWord(`exec >${log} 2>&1 </dev/null\n${install}`)} || {
   tail -n 10 ${log} >&2
   echo "The installation failed; ${log} has all its output." >&2
   exit 1

@@ -1,0 +1,91 @@
+// Decides how `cluster remove` takes a node out. The steps follow from the node's state, so a second run continues the first. Pure.
+
+import type { NodeJson } from '../../../../api/docker-json.ts'
+import { SSH_LABEL } from '../../../../api/settings/written.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import { parseLogin } from '../hosts/login.ts'
+import { nodeName } from '../hosts/node-logins.ts'
+
+export interface Removal {
+  readonly node: NodeJson
+  readonly nodes: readonly NodeJson[]
+  /** why no ssh login leads to the node; undefined if one does */
+  readonly sshFailure: string | undefined
+  readonly isForced: boolean
+}
+
+/** `delete` leaves it to the managers to refuse while data needs the node; `force-delete` does not. */
+export type RemovalStep = 'drain' | 'demote' | 'leave' | 'delete' | 'force-delete'
+
+export type RemovalPlan =
+  | { readonly kind: 'refusal'; readonly message: string }
+  | { readonly kind: 'steps'; readonly steps: readonly RemovalStep[]; readonly warnings: readonly string[] }
+
+export function planRemoval({ node, nodes, sshFailure, isForced }: Removal): RemovalPlan {
+  const name = nodeName(node)
+  const isDown = node.Status?.State === 'down'
+  const isManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined
+  const message = isManager ? majorityRefusal(node, nodes) : undefined
+  if (message !== undefined) return { kind: 'refusal', message }
+  if (sshFailure !== undefined && !isDown && !isForced) {
+    return {
+      kind: 'refusal',
+      message: `${sshFailure}\nThe node is not down. With --force, it is drained and removed without being told to leave.`,
+    }
+  }
+  const givesUpData = isDown && isForced
+  const staying = otherManagers(node, nodes).length
+  return {
+    kind: 'steps',
+    steps: [
+      ...(givesUpData ? [] : (['drain'] as const)),
+      ...(isManager ? (['demote'] as const) : []),
+      ...(sshFailure === undefined ? (['leave'] as const) : []),
+      givesUpData || (sshFailure !== undefined && !isDown) ? 'force-delete' : 'delete',
+    ],
+    warnings:
+      isManager && staying % 2 === 0
+        ? [
+            `${staying} managers remain without ${name}, and they survive no more failures than ${staying - 1}: promote or demote a node`,
+          ]
+        : [],
+  }
+}
+
+/** The managers that stay. One that is being promoted has no vote yet, and one that is being demoted will lose it. */
+export function otherManagers(node: NodeJson, nodes: readonly NodeJson[]): readonly NodeJson[] {
+  return nodes.filter(({ ID, Spec, ManagerStatus }) => ID !== node.ID && Spec.Role === 'manager' && ManagerStatus)
+}
+
+export function isReachable({ ManagerStatus, Status }: NodeJson): boolean {
+  return ManagerStatus?.Reachability === 'reachable' && Status?.State !== 'down'
+}
+
+function majorityRefusal(node: NodeJson, nodes: readonly NodeJson[]): string | undefined {
+  const others = otherManagers(node, nodes)
+  const name = nodeName(node)
+  if (others.length === 0) {
+    return nodes.length > 1
+      ? `${name} is the last manager: first run "swarmctl node promote NODE" for another node`
+      : `${name} is the last node. To end the cluster with its services and secrets, run "swarmctl swarm leave --force" there`
+  }
+  const away = others.filter((other) => !isReachable(other))
+  if (2 * (others.length - away.length) > others.length) return undefined
+  return `without ${name}, the managers would have no majority, because these do not answer: ${away.map(nodeName).join(', ')}. Bring them back, or remove them first`
+}
+
+/** Finds a node by its id, its name or its login. @throws {CliError} unless exactly one fits */
+export function findNode(nodes: readonly NodeJson[], text: string): NodeJson {
+  const tests: readonly ((node: NodeJson) => boolean)[] = [
+    ({ ID }) => ID === text,
+    (node) => nodeName(node) === text,
+    ({ Spec }) => Spec.Labels?.[SSH_LABEL] === text || parseLogin(Spec.Labels?.[SSH_LABEL] ?? '')?.host === text,
+  ]
+  const found = tests.map((test) => nodes.filter(test)).find(({ length }) => length > 0) ?? []
+  if (found.length === 1) return found[0]!
+  throw new CliError(
+    found.length === 0
+      ? `the cluster has no node ${JSON.stringify(text)}; "swarmctl node ls" lists its nodes`
+      : `${text} fits ${found.length} nodes; name one by its id: ${found.map(({ ID, Status }) => `${ID} (${Status?.State})`).join(', ')}`,
+  )
+}

@@ -1,0 +1,78 @@
+// Reads and writes the docker context through which this machine reaches a cluster's managers over ssh.
+
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { LIMITS } from '../../../api/limits.ts'
+import { tryJson } from '../../../lib/encoding/try-json.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import { makeFolderDurably, writeFileDurably } from '../../../lib/files/durable-file.ts'
+import { contextFile, MANAGERS_KEY } from '../../docker/docker-config.ts'
+import { CliError } from '../../line/cli-error.ts'
+import { daemonAddress, loginOfAddress, loginText } from './hosts/login.ts'
+
+export interface SavedContext {
+  readonly folder: string
+  /** The logins of the managers, the preferred one first. Empty if the context does not use ssh. */
+  readonly logins: readonly string[]
+}
+
+interface Meta {
+  readonly Metadata?: Readonly<Record<string, unknown>>
+  readonly Endpoints?: { readonly docker?: { readonly Host?: string } }
+}
+
+/** @param directory ~/.docker or the value of --config */
+export function readContext(directory: string, name: string): SavedContext | undefined {
+  const file = contextFile(directory, name)
+  if (!existsSync(file)) return undefined
+  const { Metadata, Endpoints } = (readObject(file) ?? {}) as Meta
+  const host = Endpoints?.docker?.Host
+  const listed = Metadata?.[MANAGERS_KEY]
+  const addresses: readonly unknown[] = Array.isArray(listed) && listed.includes(host) ? [host, ...listed] : [host]
+  const logins = addresses.flatMap((address) => loginOfAddress(String(address)) ?? []).map(loginText)
+  return { folder: dirname(file), logins: [...new Set(logins)] }
+}
+
+/** Creates the context, or changes its addresses. */
+export async function saveContext(directory: string, name: string, logins: readonly string[]): Promise<void> {
+  const file = contextFile(directory, name)
+  const before = (readObject(file) ?? {}) as Meta
+  const addresses = [...new Set(logins)].slice(0, LIMITS.contextAddresses).map(daemonAddress)
+  const meta = {
+    Name: name,
+    Metadata: { Description: 'swarmctl: over ssh', ...before.Metadata, [MANAGERS_KEY]: addresses },
+    Endpoints: { ...before.Endpoints, docker: { Host: addresses[0], SkipTLSVerify: false } },
+  }
+  await write(file, JSON.stringify(meta), 0o644)
+}
+
+/** Does what `docker context use` does. @returns false if config.json is broken, and so was left alone */
+export async function useContext(directory: string, name: string): Promise<boolean> {
+  const file = join(directory, 'config.json')
+  const config = readObject(file)
+  if (!config) return false
+  const text = `${JSON.stringify({ ...config, currentContext: name }, undefined, '\t')}\n`
+  await write(existsSync(file) ? realpathSync(file) : file, text, 0o600)
+  return true
+}
+
+/** An absent or empty file is an empty object. Returns undefined for anything else that is no JSON object. */
+function readObject(file: string): object | undefined {
+  let text: string
+  try {
+    text = existsSync(file) ? readFileSync(file, 'utf8').trim() : ''
+  } catch {
+    return undefined
+  }
+  const value = tryJson(text || '{}')
+  return typeof value === 'object' && value !== null && !Array.isArray(value) ? value : undefined
+}
+
+async function write(file: string, text: string, mode: number): Promise<void> {
+  try {
+    await makeFolderDurably(dirname(file), 0o755)
+    await writeFileDurably(file, text, mode)
+  } catch (error) {
+    throw new CliError(`cannot save the context: ${errorMessage(error)}. Make the folder writable, or use --config`)
+  }
+}

@@ -1,0 +1,96 @@
+// Chooses the address that each new host advertises to the other nodes. Pure.
+
+import { containsAddress, parseAddress, parseCidr } from '../../../../lib/ip/cidr.ts'
+import type { HostAddress, HostFacts } from '../hosts/host-facts.ts'
+
+type Host = Pick<HostFacts, 'login' | 'addresses'>
+
+export interface AddressChoice {
+  /** by login */
+  readonly addresses: ReadonlyMap<string, string>
+  readonly findings: readonly string[]
+}
+
+/** Devices of container and virtual machine networks, whose addresses no other host reaches. */
+const LOCAL_DEVICE = /^(?:docker|br-[\da-f]{12}$|veth|virbr|lx[cd]br|incusbr|cni|podman|flannel|swc-)/
+const PRIVATE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7']
+
+/**
+ * Prefers a network that all hosts share, a private one first. Without one, a host advertises the address of its default route.
+ * @param members the addresses of the nodes that the cluster already has, a manager's first
+ * @param wanted the values of --advertise-addr: devices, subnets or addresses
+ */
+export function chooseAddresses(
+  hosts: readonly Host[],
+  members: readonly string[],
+  wanted: readonly string[],
+): AddressChoice {
+  const shared = wanted.length > 0 ? undefined : sharedNetwork(hosts, members)
+  const addresses = new Map<string, string>()
+  const findings: string[] = []
+  const owners = new Map(members.map((address) => [address, 'a node of the cluster']))
+  for (const [at, host] of hosts.entries()) {
+    const address = (wanted.length > 0 ? named(host, wanted) : (shared?.[at] ?? alone(host, members)))?.address
+    const owner = owners.get(address ?? '')
+    if (address !== undefined && owner === undefined) {
+      addresses.set(host.login, address)
+      owners.set(address, host.login)
+      continue
+    }
+    const why =
+      owner !== undefined
+        ? `it has the address ${address} like ${owner}`
+        : wanted.length > 0
+          ? 'no --advertise-addr fits it'
+          : 'it is unclear which address the other nodes reach'
+    const has = host.addresses.map((one) => `${one.address} on ${one.device}`).join(', ') || 'no address'
+    findings.push(`${host.login}: ${why}. It has ${has}; choose with --advertise-addr`)
+  }
+  return { addresses, findings }
+}
+
+/** The candidates, the best first. Further addresses of a device are left out, because they often move between hosts. */
+function candidates({ addresses }: Host): readonly HostAddress[] {
+  const isSix = ({ address }: HostAddress): boolean => address.includes(':')
+  const rank = (one: HostAddress): number =>
+    4 * Number(isSix(one)) + 2 * Number(!isIn(PRIVATE, one.address)) + Number(!one.hasDefaultRoute)
+  return addresses
+    .filter((one) => addresses.find((first) => first.device === one.device && isSix(first) === isSix(one)) === one)
+    .filter(({ device }) => !LOCAL_DEVICE.test(device))
+    .toSorted((a, b) => rank(a) - rank(b))
+}
+
+/** One address for each host, if all of them differ and lie in one network with the cluster's. */
+function sharedNetwork(hosts: readonly Host[], members: readonly string[]): readonly HostAddress[] | undefined {
+  const anchors = members.length > 0 ? members.slice(0, 1) : hosts.flatMap(candidates).map(({ address }) => address)
+  for (const anchor of anchors) {
+    const chosen = hosts.flatMap((host) => reaching(host, anchor) ?? [])
+    const distinct = new Set([...members, ...chosen.map(({ address }) => address)])
+    if (distinct.size === new Set(members).size + hosts.length) return chosen
+  }
+  return undefined
+}
+
+function reaching(host: Host, anchor: string): HostAddress | undefined {
+  const isSix = anchor.includes(':')
+  return candidates(host).find(
+    ({ address, networks }) => address === anchor || (address.includes(':') === isSix && isIn(networks, anchor)),
+  )
+}
+
+function alone(host: Host, [manager]: readonly string[]): HostAddress | undefined {
+  const all = candidates(host).filter(({ address }) => !manager || address.includes(':') === manager.includes(':'))
+  const near = manager === undefined ? undefined : reaching(host, manager)
+  return near ?? all.find(({ hasDefaultRoute }) => hasDefaultRoute) ?? (all.length === 1 ? all[0] : undefined)
+}
+
+function named({ addresses }: Host, wanted: readonly string[]): HostAddress | undefined {
+  const fitting = (text: string): readonly HostAddress[] =>
+    addresses.filter(({ device, address }) => text === device || text === address || isIn([text], address))
+  return wanted.flatMap(fitting)[0]
+}
+
+function isIn(networks: readonly string[], text: string): boolean {
+  const address = parseAddress(text)
+  return networks.map(parseCidr).some((network) => network && address && containsAddress(network, address))
+}

@@ -1,0 +1,183 @@
+// `swarmctl cluster create` and `cluster add` turn hosts into nodes.
+
+import { nameProblem } from '../../../../api/remote-access.ts'
+import { countText } from '../../../../lib/text/count-text.ts'
+import { VERSION } from '../../../../lib/version.ts'
+import type { Command, Context } from '../../../command.ts'
+import { ApiClient, restrictedRole } from '../../../docker/client.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import { type Flag, type Flags, listType, switchType, textType, uintType } from '../../../line/flags.ts'
+import { daemonAddress, loginText, requireLogin } from '../hosts/login.ts'
+import { choosePackages, packageFiles, packageFlag } from '../package/package-source.ts'
+import { readContext, saveContext, useContext } from '../saved-context.ts'
+import { type Goal, planSetup, type SetupPlan } from './plan-setup.ts'
+import { SetupRun, stepText } from './setup-run.ts'
+import { type FoundCluster, findCluster, readCluster, surveyHosts } from './survey.ts'
+
+const MAX_HOSTS = 100
+const ROLES = ['worker', 'manager']
+
+const commonFlags: readonly Flag[] = [
+  {
+    name: 'advertise-addr',
+    type: listType,
+    help: 'The device, subnet or address by which nodes reach each other; each host takes the first that it has',
+    shownDefault: 'a network that all hosts share',
+  },
+  { name: 'dry-run', type: switchType, help: 'Check the hosts and show the steps, but change nothing' },
+  packageFlag,
+]
+
+async function create(context: Context, flags: Flags, [name = '', ...hosts]: readonly string[]): Promise<void> {
+  const problem = name === 'default' ? '"default" is a reserved context name' : nameProblem('context', name)
+  if (problem !== undefined)
+    throw new CliError(`${problem}\nThe first argument names the cluster, and the hosts follow.`)
+  const logins = loginsOf(hosts)
+  const managers = flags.uint('managers')
+  if (managers !== undefined && (managers < 1 || managers > logins.length)) {
+    throw new CliError(`invalid --managers ${managers}: expected 1 to ${logins.length}, the number of hosts`)
+  }
+  await setUp(context, flags, { kind: 'create', name, managers }, logins, undefined)
+}
+
+async function add(context: Context, flags: Flags, hosts: readonly string[]): Promise<void> {
+  const role = flags.maybe('role') ?? 'worker'
+  if (role !== 'worker' && role !== 'manager')
+    throw new CliError(`invalid --role "${role}": expected worker or manager`)
+  const logins = loginsOf(hosts)
+  const client = await context.client()
+  if (await restrictedRole(client)) throw new CliError('only an admin may add nodes')
+  await setUp(context, flags, { kind: 'add', role }, logins, {
+    client,
+    facts: await readCluster(context.clock, client),
+  })
+}
+
+function loginsOf(hosts: readonly string[]): readonly string[] {
+  if (hosts.length > MAX_HOSTS) {
+    throw new CliError(`too many hosts: list at most ${MAX_HOSTS}, and the others with "swarmctl cluster add"`)
+  }
+  return hosts.map((host) => loginText(requireLogin(host)))
+}
+
+async function setUp(
+  context: Context,
+  flags: Flags,
+  goal: Goal,
+  logins: readonly string[],
+  known: FoundCluster | undefined,
+): Promise<void> {
+  const { stdout, stderr, config, clock } = context
+  const files = packageFiles(flags)
+  const contextName = goal.kind === 'create' ? goal.name : context.contextName
+  stdout.write(`Checking ${countText(logins.length, 'host')}\n`)
+  const survey = await surveyHosts(context, logins)
+  const found = known ?? (await findCluster(clock, survey, contextName))
+  const cluster = typeof found === 'string' ? undefined : found
+  const plan = planSetup({
+    goal,
+    hosts: survey.hosts,
+    failures: [...survey.failures, ...(typeof found === 'string' ? [found] : [])],
+    cluster: cluster?.facts,
+    context: readContext(config.directory, contextName),
+    advertise: flags.list('advertise-addr'),
+    files,
+    version: VERSION,
+  })
+  if (plan.findings.length > 0) throw new CliError(`${plan.findings.join('\n')}\nNo host was changed.`)
+  for (const warning of plan.warnings) stderr.write(`WARNING: ${warning}\n`)
+  const installed = plan.steps.filter(({ kind }) => kind === 'install').map(({ host }) => host)
+  if (flags.on('dry-run')) {
+    if (files.length > 0) await choosePackages(context, flags, installed)
+    return void stdout.write(dryRunText(plan, contextName))
+  }
+  const packageOf = await choosePackages(context, flags, installed)
+  const run = new SetupRun({ context, contextName, shells: survey.shells, packageOf, manager: cluster?.client })
+  await run.take(plan.steps).catch((error: unknown) => {
+    throw error instanceof CliError ? new CliError(`${error.message}\nRun the command again to continue.`) : error
+  })
+  if (plan.contextLogins.length > 0) await saveContext(config.directory, contextName, plan.contextLogins)
+  stdout.write('Checking the network\n')
+  const [problems, contextProblems] = await Promise.all([
+    run.check(survey.hosts),
+    goal.kind === 'create' ? switchContext(context, contextName, plan.contextLogins[0]!) : [],
+  ])
+  if (problems.length + contextProblems.length > 0) {
+    throw new CliError(
+      `${[...problems, ...contextProblems].join('\n')}\nAll hosts have joined. When this is repaired, run the command again to check it.`,
+    )
+  }
+  const names = survey.hosts.map(({ hostname }) => hostname).join(', ')
+  stdout.write(goal.kind === 'create' ? `The cluster ${contextName} is ready: ${names}\n` : `Ready: ${names}\n`)
+}
+
+function dryRunText({ steps, contextLogins }: SetupPlan, contextName: string): string {
+  return [
+    ...steps.flatMap((step) => stepText(step) ?? []),
+    ...(contextLogins.length > 0 ? [`Save the context ${contextName} with ${contextLogins.join(', ')}`] : []),
+    'Check the network',
+    'This was a dry run: nothing was changed.\n',
+  ].join('\n')
+}
+
+/** Makes the context the current one, and tries it as the next command will use it. @returns what does not work */
+async function switchContext(context: Context, name: string, login: string): Promise<readonly string[]> {
+  const { config, environment, stdout, stderr, clock } = context
+  const variable = ['DOCKER_HOST', 'DOCKER_CONTEXT'].find((one) => environment[one] && environment[one] !== name)
+  const before = config.currentContext ?? 'default'
+  if (!(await useContext(config.directory, name))) {
+    stderr.write(`WARNING: config.json in ${config.directory} is broken, so pass "--context ${name}" to each command\n`)
+  } else if (variable !== undefined) {
+    stderr.write(`WARNING: ${variable} overrides the context ${name}: unset it\n`)
+  } else if (before !== name) {
+    stdout.write(`swarmctl and docker now use the context ${name}; "docker context use ${before}" switches back\n`)
+  }
+  const address = { host: daemonAddress(login), tls: undefined, contextName: name }
+  try {
+    await new ApiClient(address, { apiVersion: undefined, note: () => {}, clock }).version()
+    return []
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    return [
+      `the context ${name} does not work: ${error.message}\n    If ssh shares connections, end the one from before the setup: ssh -O exit ${login}`,
+    ]
+  }
+}
+
+export const clusterCreate: Command = {
+  name: 'create',
+  usage: '[OPTIONS] NAME [USER@]HOST[:PORT]...',
+  summary: 'Install swarmd on hosts, form a cluster of them, and save a context for it',
+  examples: `  swarmctl cluster create prod root@n1 root@n2 root@n3
+  swarmctl cluster create --dry-run --advertise-addr 10.0.0.0/24 prod deploy@n1 deploy@n2 deploy@n3`,
+  flags: [
+    ...commonFlags,
+    {
+      name: 'managers',
+      type: uintType,
+      help: 'How many hosts become managers, beginning with the first',
+      shownDefault: '3, or 1 with fewer hosts',
+    },
+  ],
+  operands: { min: 2, max: undefined },
+  run: create,
+}
+
+export const clusterAdd: Command = {
+  name: 'add',
+  usage: '[OPTIONS] [USER@]HOST[:PORT]...',
+  summary: 'Install swarmd on hosts, and join them to the cluster',
+  examples: '  swarmctl cluster add deploy@n4\n  swarmctl cluster add --role manager root@n5 root@n6',
+  flags: [
+    ...commonFlags,
+    {
+      name: 'role',
+      type: textType,
+      help: 'Role of the nodes ("worker", "manager")',
+      shownDefault: '"worker"',
+      complete: ROLES,
+    },
+  ],
+  operands: { min: 1, max: undefined },
+  run: add,
+}

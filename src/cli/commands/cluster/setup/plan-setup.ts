@@ -1,0 +1,231 @@
+// Decides what `cluster create` and `cluster add` do. The steps follow from the state of the hosts and the cluster, so a second run
+// continues the first. Pure.
+
+import type { NodeJson } from '../../../../api/docker-json.ts'
+import { SSH_LABEL } from '../../../../api/settings/written.ts'
+import { compareText } from '../../../../lib/text/compare-text.ts'
+import type { HostFacts } from '../hosts/host-facts.ts'
+import { nodeName } from '../hosts/node-logins.ts'
+import type { PackageFile } from '../package/package-source.ts'
+import type { SavedContext } from '../saved-context.ts'
+import { checkClocks, checkIdentities, checkNewHost, hostWarnings, withoutRepeats } from './check-hosts.ts'
+import { chooseAddresses } from './choose-addresses.ts'
+
+export type Role = 'manager' | 'worker'
+
+export type Goal =
+  | { readonly kind: 'create'; readonly name: string; readonly managers: number | undefined }
+  | { readonly kind: 'add'; readonly role: Role }
+
+export interface ClusterFacts {
+  /** undefined if the cluster was set up by hand */
+  readonly name: string | undefined
+  readonly nodes: readonly NodeJson[]
+  readonly dataPort: number | undefined
+  readonly clockAheadMs: HostFacts['clockAheadMs']
+}
+
+export interface Situation {
+  readonly goal: Goal
+  /** the listed hosts that have answered, in the order of the command line */
+  readonly hosts: readonly HostFacts[]
+  /** why each of the other listed hosts, or their cluster, has not */
+  readonly failures: readonly string[]
+  /** For `create`, the cluster that a listed host manages. */
+  readonly cluster: ClusterFacts | undefined
+  /** For `create`, the context with the cluster's name; for `add`, the context in use. */
+  readonly context: SavedContext | undefined
+  readonly advertise: readonly string[]
+  readonly files: readonly PackageFile[]
+  /** the version of this swarmctl */
+  readonly version: string
+}
+
+export type SetupStep =
+  | { readonly kind: 'install'; readonly host: HostFacts }
+  /** Saves the context with this one host, so that a later run with other hosts makes no second cluster. */
+  | { readonly kind: 'reserve'; readonly host: HostFacts }
+  | { readonly kind: 'init'; readonly host: HostFacts; readonly address: string; readonly name: string }
+  | { readonly kind: 'join'; readonly host: HostFacts; readonly address: string; readonly role: Role }
+  | { readonly kind: 'promote' | 'remember' | 'grant'; readonly host: HostFacts }
+
+export interface SetupPlan {
+  /** If there are findings, there are no steps. */
+  readonly findings: readonly string[]
+  readonly warnings: readonly string[]
+  readonly steps: readonly SetupStep[]
+  /** The logins that the context has at the end; empty if no context is written. */
+  readonly contextLogins: readonly string[]
+}
+
+const DEFAULT_DATA_PORT = 4789
+
+export function planSetup(situation: Situation): SetupPlan {
+  const { cluster, files, advertise } = situation
+  const repeats = withoutRepeats(situation.hosts)
+  const hosts = repeats.distinct
+  const fresh = hosts.filter(({ membership }) => membership.kind === 'none')
+  const choice = chooseAddresses(fresh, memberAddresses(cluster), advertise)
+  const findings = [
+    ...situation.failures,
+    ...repeats.findings,
+    ...hosts.flatMap((host) => checkMembership(situation, host)),
+    ...fresh.flatMap((host) => checkNewHost(host, files, cluster?.dataPort ?? DEFAULT_DATA_PORT)),
+    ...checkIdentities(hosts),
+    ...checkClocks(cluster ? fresh : hosts, cluster?.clockAheadMs),
+    ...choice.findings,
+    ...checkContext(situation),
+  ]
+  if (findings.length > 0) return { findings, warnings: [], steps: [], contextLogins: [] }
+  const managers = chooseManagers(situation)
+  const contextLogins = contextLoginsOf(situation, managers)
+  const steps: readonly SetupStep[] = [
+    ...fresh.filter((host) => needsPackage(situation, host)).map((host) => ({ kind: 'install', host }) as const),
+    ...membershipSteps(situation, managers, choice.addresses),
+    ...hosts
+      .filter((host) => nodeOf(cluster, host)?.Spec.Labels?.[SSH_LABEL] !== host.login)
+      .map((host) => ({ kind: 'remember', host }) as const),
+    ...managers
+      .filter(({ login, userWithoutAccess }) => userWithoutAccess !== '' && contextLogins.includes(login))
+      .map((host) => ({ kind: 'grant', host }) as const),
+  ]
+  return {
+    findings,
+    warnings: [...fresh.flatMap(hostWarnings), ...clusterWarnings(situation, managers, steps)],
+    steps,
+    contextLogins,
+  }
+}
+
+/** Three managers survive the loss of one. Two survive none, and fail twice as often as one. */
+export function usualManagers(nodes: number): number {
+  return nodes >= 3 ? 3 : 1
+}
+
+function nodeOf(cluster: ClusterFacts | undefined, { membership }: HostFacts): NodeJson | undefined {
+  return 'nodeId' in membership ? cluster?.nodes.find(({ ID }) => ID === membership.nodeId) : undefined
+}
+
+function isManager(node: NodeJson | undefined): boolean {
+  return node?.Spec.Role === 'manager'
+}
+
+function memberAddresses(cluster: ClusterFacts | undefined): readonly string[] {
+  const nodes = (cluster?.nodes ?? []).toSorted((a, b) => Number(isManager(b)) - Number(isManager(a)))
+  return nodes.flatMap(({ Status }) => Status?.Addr || [])
+}
+
+function needsPackage({ files, version }: Situation, host: HostFacts): boolean {
+  return files.length > 0 || host.version !== version || !host.isSwarmdRunning || host.isInstalling || !host.engine
+}
+
+function checkMembership({ goal, cluster, failures }: Situation, host: HostFacts): readonly string[] {
+  const { login, membership, hostname } = host
+  switch (membership.kind) {
+    case 'none':
+      return cluster?.nodes.some((node) => nodeName(node) === hostname)
+        ? [
+            `${login}: the cluster has another node named ${hostname}. If this host was reinstalled, first run "swarmctl cluster remove ${hostname}"; otherwise rename it`,
+          ]
+        : []
+    case 'joining':
+      return [
+        `${login}: it is still joining a cluster. Try again, or end that with "swarmctl swarm leave --force" there`,
+      ]
+    case 'unusable':
+      return [`${login}: it has the state of a cluster, but cannot use it: ${membership.why}`]
+    case 'manager':
+    case 'worker': {
+      // The host that has not answered may be this node's manager.
+      if (!cluster && failures.length > 0) return []
+      const leave = 'take it out there with "swarmctl cluster remove" or "swarmctl swarm leave"'
+      if (!nodeOf(cluster, host)) {
+        const where = cluster ? 'another cluster' : 'a cluster that no listed host manages: list a manager too, or'
+        return [`${login}: it is a node of ${where}${cluster ? ':' : ''} ${leave}`]
+      }
+      if (goal.kind === 'add' || cluster?.name === goal.name) return []
+      const which = cluster?.name === undefined ? 'another cluster' : `the cluster ${cluster.name}`
+      return [`${login}: it is a node of ${which}: extend that with "swarmctl cluster add", or ${leave}`]
+    }
+  }
+}
+
+/** A context of the same name must lead to these hosts. While they have no cluster, any other host of the context may have one. */
+function checkContext({ goal, context, cluster, hosts, failures }: Situation): readonly string[] {
+  if (goal.kind === 'add' || !context || failures.length > 0) return []
+  const others = context.logins.filter((login) => !hosts.some((host) => host.login === login))
+  if (others.length < context.logins.length && (cluster || others.length === 0)) return []
+  const advice = `choose another name, or remove the context: "docker context rm -f ${goal.name}", or delete ${context.folder}`
+  return [
+    others.length > 0
+      ? `the context ${goal.name} exists, and leads to ${others.join(', ')}. To continue with that cluster, list its hosts in this way; otherwise ${advice}`
+      : `the context ${goal.name} exists: ${advice}`,
+  ]
+}
+
+/** The listed hosts that are managers at the end. For a new cluster, the first of them founds it. */
+function chooseManagers({ goal, hosts, cluster, context }: Situation): readonly HostFacts[] {
+  const present = hosts.filter((host) => isManager(nodeOf(cluster, host)))
+  if (goal.kind === 'add') return goal.role === 'manager' ? hosts : present
+  const wanted = goal.managers ?? usualManagers(hosts.length)
+  if (cluster) {
+    const lacking = Math.max(0, wanted - cluster.nodes.filter(isManager).length)
+    return [...present, ...hosts.filter((host) => !present.includes(host)).slice(0, lacking)]
+  }
+  // A killed run may still be founding the cluster on the host that it has reserved. The order of names makes two runs at once agree.
+  const reserved = hosts.filter(({ login }) => login === context?.logins[0])
+  const others = hosts.filter((host) => !reserved.includes(host)).slice(0, wanted - reserved.length)
+  return [...reserved, ...others.toSorted((a, b) => compareText(a.hostname, b.hostname))]
+}
+
+function membershipSteps(
+  { goal, hosts, cluster }: Situation,
+  managers: readonly HostFacts[],
+  addresses: ReadonlyMap<string, string>,
+): readonly SetupStep[] {
+  const workers = hosts.filter((host) => !managers.includes(host))
+  return [...managers, ...workers].flatMap((host, at): readonly SetupStep[] => {
+    const role = managers.includes(host) ? 'manager' : 'worker'
+    const address = addresses.get(host.login)
+    if (address === undefined)
+      return role === 'manager' && !isManager(nodeOf(cluster, host)) ? [{ kind: 'promote', host }] : []
+    if (cluster || at > 0 || goal.kind === 'add') return [{ kind: 'join', host, address, role }]
+    return [
+      { kind: 'reserve', host },
+      { kind: 'init', host, address, name: goal.name },
+    ]
+  })
+}
+
+function contextLoginsOf(
+  { goal, context, hosts, cluster }: Situation,
+  managers: readonly HostFacts[],
+): readonly string[] {
+  const saved = context?.logins ?? []
+  if (goal.kind === 'add' && (saved.length === 0 || managers.length === 0)) return []
+  const unlisted = cluster ? saved.filter((login) => !hosts.some((host) => host.login === login)) : []
+  const listed = managers.map(({ login }) => login)
+  const all = [...unlisted, ...listed]
+  return [...new Set([...saved.filter((login) => all.includes(login)), ...all])]
+}
+
+function clusterWarnings(
+  { cluster, files, version }: Situation,
+  managers: readonly HostFacts[],
+  steps: readonly SetupStep[],
+): readonly string[] {
+  const nodes = cluster?.nodes ?? []
+  const joining = steps.filter(({ kind }) => kind === 'init' || kind === 'join').length
+  const count = nodes.filter(isManager).length + managers.filter((host) => !isManager(nodeOf(cluster, host))).length
+  const running = nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader)?.Description?.SwarmdVersion
+  return [
+    ...(count < usualManagers(nodes.length + joining) || count % 2 === 0
+      ? [
+          `the cluster will have ${count === 1 ? 'one manager' : `${count} managers`}, but it takes three to survive the loss of one, and five for two ("swarmctl node promote NODE")`,
+        ]
+      : []),
+    ...(joining > 0 && files.length === 0 && running !== undefined && running !== version
+      ? [`the leader runs ${running}, and new nodes get ${version}; --package installs another version`]
+      : []),
+  ]
+}

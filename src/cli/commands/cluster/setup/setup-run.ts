@@ -1,0 +1,191 @@
+// Carries out the steps of plan-setup.ts.
+
+import type { InfoJson, NodeJson, SwarmJson } from '../../../../api/docker-json.ts'
+import type { NetworkCheckJson } from '../../../../api/network-check.ts'
+import { CLUSTER_NAME_LABEL } from '../../../../api/settings/written.ts'
+import { poll } from '../../../../lib/async/poll.ts'
+import { assert } from '../../../../lib/errors.ts'
+import type { Context } from '../../../command.ts'
+import type { ApiClient } from '../../../docker/client.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { HostFacts } from '../hosts/host-facts.ts'
+import type { HostShell } from '../hosts/host-shell.ts'
+import { inParallel } from '../hosts/in-parallel.ts'
+import { changeNode, nodeName, rememberLogin } from '../hosts/node-logins.ts'
+import { grantSocketAccess } from '../hosts/socket-access.ts'
+import { installPackage, stagePackage } from '../package/install-package.ts'
+import type { HostPackage } from '../package/package-source.ts'
+import { persist } from '../persist.ts'
+import { saveContext } from '../saved-context.ts'
+import type { Role, SetupStep } from './plan-setup.ts'
+
+export interface SetupOptions {
+  readonly context: Context
+  readonly contextName: string
+  /** by login */
+  readonly shells: ReadonlyMap<string, HostShell>
+  readonly packageOf: (host: HostFacts) => HostPackage
+  /** a client of a manager; undefined if there is no cluster yet */
+  readonly manager: ApiClient | undefined
+}
+
+const POLL_MS = 200
+const READY_MS = 120_000
+/** The data plane of a new node needs a moment, so a problem counts only if it stays. */
+const NETWORK_MS = 20_000
+
+/** The line that announces a step; undefined for one that is only bookkeeping. */
+export function stepText(step: SetupStep): string | undefined {
+  const { login, engine, userWithoutAccess } = step.host
+  switch (step.kind) {
+    case 'install':
+      return `${login}: install swarmctl${engine ? '' : ' and the Docker Engine'}`
+    case 'init':
+      return `${login}: start the cluster at ${step.address}`
+    case 'join':
+      return `${login}: join as a ${step.role} at ${step.address}`
+    case 'promote':
+      return `${login}: become a manager`
+    case 'grant':
+      return `${login}: add ${userWithoutAccess} to the group docker, which has the rights of root, for the context`
+    case 'reserve':
+    case 'remember':
+      return undefined
+  }
+}
+
+export class SetupRun {
+  readonly #options: SetupOptions
+  #manager: ApiClient | undefined
+  /** by login */
+  readonly #nodeIds = new Map<string, string>()
+
+  constructor(options: SetupOptions) {
+    this.#options = options
+    this.#manager = options.manager
+  }
+
+  /** Neighbouring steps of one kind run at once, except that managers join one by one. @throws {CliError} */
+  async take(steps: readonly SetupStep[]): Promise<void> {
+    const batches: SetupStep[][] = []
+    for (const step of steps) {
+      const last = batches.at(-1)
+      if (last?.[0] && last[0].kind === step.kind && !changesManagers(last[0])) last.push(step)
+      else batches.push([step])
+    }
+    for (const batch of batches) await inParallel(batch, (step) => this.#take(step))
+  }
+
+  /** Waits until the hosts are ready as nodes, and tests the network. @returns what does not work */
+  async check(hosts: readonly HostFacts[]): Promise<readonly string[]> {
+    const { clock } = this.#options.context
+    const ids = hosts.map((host) => this.#nodeId(host))
+    let problems: readonly string[] = []
+    await poll(clock, { everyMs: POLL_MS, withinMs: READY_MS }, async () => {
+      const nodes = await this.#read<readonly NodeJson[]>('/nodes')
+      problems = nodes
+        .filter((node) => ids.includes(node.ID) && !isReady(node))
+        .map((node) => `node ${nodeName(node)} is not ready: ask "swarmctl why ${nodeName(node)}"`)
+      return problems.length === 0
+    })
+    if (problems.length > 0) return problems
+    await poll(clock, { everyMs: POLL_MS, withinMs: NETWORK_MS }, async () => {
+      problems = (await this.#read<NetworkCheckJson>('/swarmd/network-check')).Problems
+      return problems.length === 0
+    })
+    return problems
+  }
+
+  async #take(step: SetupStep): Promise<void> {
+    const { context, contextName, shells, packageOf } = this.#options
+    const { host } = step
+    const shell = shells.get(host.login)!
+    const text = stepText(step)
+    if (text !== undefined) context.stdout.write(`${text}\n`)
+    switch (step.kind) {
+      case 'install':
+        return installPackage(shell, await stagePackage(shell, packageOf(host)))
+      case 'reserve':
+        return saveContext(context.config.directory, contextName, [host.login])
+      case 'init':
+        return named(host, this.#init(shell, step.address, step.name))
+      case 'join':
+        return named(host, this.#join(shell, step.address, step.role))
+      case 'promote':
+        return persist(context.clock, () =>
+          changeNode(this.#cluster(), this.#nodeId(host), (spec) => ({ ...spec, Role: 'manager' })),
+        )
+      case 'remember':
+        return persist(context.clock, () => rememberLogin(this.#cluster(), this.#nodeId(host), host.login))
+      case 'grant':
+        return grantSocketAccess(shell)
+    }
+  }
+
+  async #init(shell: HostShell, address: string, name: string): Promise<void> {
+    const client = shell.client()
+    const body = {
+      ListenAddr: listenAddress(address),
+      AdvertiseAddr: address,
+      Spec: { Labels: { [CLUSTER_NAME_LABEL]: name } },
+    }
+    this.#nodeIds.set(shell.login, await client.json<string>('POST', '/swarm/init', { body }))
+    this.#manager = client
+  }
+
+  async #join(shell: HostShell, address: string, role: Role): Promise<void> {
+    const { JoinTokens } = await this.#read<SwarmJson>('/swarm')
+    const nodes = await this.#read<readonly NodeJson[]>('/nodes')
+    const body = {
+      ListenAddr: listenAddress(address),
+      AdvertiseAddr: address,
+      RemoteAddrs: nodes.flatMap(
+        ({ ManagerStatus: status }) => (status?.Reachability === 'reachable' && status.Addr) || [],
+      ),
+      JoinToken: role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
+    }
+    const client = shell.client()
+    await client.text('POST', '/swarm/join', { body }).catch((error: unknown) => {
+      if (!(error instanceof CliError)) throw error
+      throw new CliError(
+        `${error.message}\n    It must reach ${body.RemoteAddrs.join(' or ')}. If it cannot, open that port, or choose another network with --advertise-addr.`,
+      )
+    })
+    const { Swarm } = await client.json<InfoJson>('GET', '/info')
+    this.#nodeIds.set(shell.login, Swarm?.NodeID ?? '')
+  }
+
+  #read<T>(path: string): Promise<T> {
+    return persist(this.#options.context.clock, () => this.#cluster().json<T>('GET', path))
+  }
+
+  #cluster(): ApiClient {
+    assert(this.#manager, 'a plan founds the cluster before it uses it')
+    return this.#manager
+  }
+
+  #nodeId({ login, membership }: HostFacts): string {
+    return 'nodeId' in membership ? membership.nodeId : this.#nodeIds.get(login)!
+  }
+}
+
+function changesManagers(step: SetupStep): boolean {
+  return step.kind === 'promote' || (step.kind === 'join' && step.role === 'manager')
+}
+
+function listenAddress(advertised: string): string {
+  return advertised.includes(':') ? '[::]:2377' : '0.0.0.0:2377'
+}
+
+function isReady({ Spec, Status, ManagerStatus }: NodeJson): boolean {
+  return Status?.State === 'ready' && (Spec.Role !== 'manager' || ManagerStatus?.Reachability === 'reachable')
+}
+
+/** Puts the host's login before the message of a failure. */
+async function named({ login }: HostFacts, work: Promise<void>): Promise<void> {
+  try {
+    await work
+  } catch (error) {
+    throw error instanceof CliError ? new CliError(`${login}: ${error.message}`) : error
+  }
+}
