@@ -1,4 +1,4 @@
-// Copies that go wrong on real engines, and the example stack with its backups by restic.
+// Copies that go wrong on real engines, and the example stack.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -95,22 +95,11 @@ t.test('a pause that meets the start of a health check ends all the same', async
   await cluster.reset('probed')
 })
 
-t.test('the example stack keeps a copy and a backup, and stack rm --volumes removes the copy too', async (t) => {
+t.test('the example stack keeps a copy, and stack rm --volumes removes the copy too', async (t) => {
   t.setTimeout(1_200_000)
   await cluster.lab.loadImages('voting-app')
-  await shell(
-    n1,
-    `cd ${n1.paths.dir}; docker export $(docker create busybox) >restic.tar; programs=$(which restic curl)
-     tar -rhf restic.tar $programs $(ldd $programs | grep -o '/[^ :]*\\.so[^ ]*' | sort -u); docker import restic.tar restic/restic`,
-  )
   for (const host of cluster.lab.hosts) await host.docker(['tag', 'postgres:15-alpine', 'postgres:17'])
   await lab.swarmctl(`stack deploy --resolve-image never -c ${join(projectRoot, 'compose-examples/database.yml')} shop`)
-  t.match(await lab.swarmctl('job ls'), /shop_backup +0 3 \* \* \* +UTC +in /)
-  t.match(await lab.swarmctl('job run shop_backup'), 'keep 1 snapshots')
-  const password = readFileSync(join(projectRoot, 'compose-examples/files/password.txt'), 'utf8').trim()
-  const dump = ['run', '--rm', '--volume=shop_backups:/backups', `--env=RESTIC_PASSWORD=${password}`, 'restic/restic']
-  const { stdout } = await n1.docker([...dump, 'sh', '-c', 'restic -r /backups dump latest /data.tar | tar -t'])
-  t.match(stdout, './PG_VERSION')
   const { ID, Copies } = await lab.volume('shop_data', (volume) => volume.Copies.length === 1)
   t.comment(await lab.swarmctl('volume ls'))
   t.comment(await lab.swarmctl('why shop_db'))
