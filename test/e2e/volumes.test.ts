@@ -1,6 +1,6 @@
 // One volume with awkward files on real engines: it stays with its service, moves, is copied, survives its node, and is backed up.
 
-import { readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
@@ -236,4 +236,37 @@ t.test('rm leaves nothing on the nodes', async (t) => {
   await lab.swarmctl('volume rm --force', ...left.trim().split('\n'))
   for (const host of [n2, n3])
     t.equal(await shell(host, `cd ${host.paths.engineData}; find volumes swarmd-volumes -name big`), '')
+})
+
+t.test('a repository brings back what a service has destroyed', async (t) => {
+  const at = (name: string): string => join(n1.paths.dir, `notes-${name}`)
+  const [key, wrong, repository] = [at('key'), at('wrong'), at('repository')]
+  rmSync(repository, { recursive: true, force: true })
+  writeFileSync(key, '\ufeffgrüner Tee \r\n')
+  writeFileSync(wrong, 'other\n')
+  const flags = '--no-resolve-image --init --restart-delay 10ms --label io.swarmctl.pull-policy=never'
+  await lab.swarmctl(
+    `service create --detach --name notes ${flags} --constraint node.hostname==n2 --mount src=notes,dst=/data busybox sleep 1d`,
+  )
+  t.match(await lab.swarmctl(`backup init ${repository} --password-file ${key}`), 'Created the repository')
+  await lab.runningOn('notes', n2)
+  await lab.swarmctl('exec notes.1 -- sh -c', 'echo yesterday >/data/note')
+  t.match(await lab.swarmctl('backup run'), /^n2\/notes: snapshot \w{8}, .*\nThe backup is complete\.\n$/ms)
+  await lab.swarmctl('exec notes.1 -- rm /data/note')
+  const [refused, dumped] = await Promise.all([
+    lab.refusal(`backup init ${repository} --password-file ${wrong}`),
+    shell(n1, `restic --no-cache --no-lock -r ${repository} -p ${key} dump --host notes latest /data/note`),
+    lab.swarmctl('backup restore notes'),
+  ])
+  t.match(refused, /password/)
+  t.equal(dumped, 'yesterday\n', 'plain restic takes the same password file')
+  await lab.runningOn('notes', n2)
+  t.equal(await lab.swarmctl('exec notes.1 -- cat /data/note'), 'yesterday\n')
+  await lab.swarmctl('backup off')
+  t.equal(await shell(n2, `find ${n2.paths.engineData}/swarmd-volumes -name note`), '')
+  await cluster.reset('notes')
+  await lab.swarmctl(
+    'volume rm --force',
+    ...(await lab.swarmctl('volume ls -q --filter name=notes')).trim().split('\n'),
+  )
 })

@@ -15,8 +15,7 @@ export function migratedSince(view: StoreView, volume: Volume, index: number): s
       const name = (release.state === 'running' || release.meta.version > index) && migrationOf(view, release, index)
       if (name) return name
     }
-    const services = view.list('service').filter(({ spec }) => spec.Labels?.[STACK_LABEL] === stack)
-    const migration = services.find((service) => hasRunSince(view, service, index))
+    const migration = view.servicesOfStack(stack).find((service) => hasRunSince(view, service, index))
     if (migration) return migration.spec.Name
   }
   return undefined

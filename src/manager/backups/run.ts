@@ -20,7 +20,7 @@ import { eachNode } from './each-node.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { trimLocalCopies } from './local-copies.ts'
 import { changeRepository, requireRepository } from './repository.ts'
-import { RUN_STEPS, type StepContext } from './run-steps.ts'
+import type { RUN_STEPS, StepContext } from './run-steps.ts'
 import { removeStaleLocks } from './stale-locks.ts'
 import { failVolumes, storeVolumes } from './store-volumes.ts'
 import { type VolumeTurn, volumeTurn } from './volume-turn.ts'
@@ -28,6 +28,7 @@ import { type VolumeTurn, volumeTurn } from './volume-turn.ts'
 export interface RunOptions extends Omit<StepContext, 'repository' | 'run' | 'signal'> {
   readonly surveyor: Pick<Surveyor, 'catchUp'>
   readonly keeper: Pick<VolumeKeeper, 'isBusy'>
+  readonly steps: typeof RUN_STEPS
 }
 
 /** Each node stores one group of volumes at a time. */
@@ -179,7 +180,7 @@ export class Run {
   async #step(name: StepName): Promise<void> {
     let result: StepResult
     try {
-      result = { hasFailed: false, message: (await RUN_STEPS[name]?.(this.#context())) ?? '' }
+      result = { hasFailed: false, message: (await this.#options.steps[name]?.(this.#context())) ?? '' }
     } catch (error) {
       if (await this.#isRepeated(name, error)) return
       result = { hasFailed: true, message: errorMessage(error) }
