@@ -166,6 +166,15 @@ const OPEN: Readonly<Record<string, Open>> = {
     isInBody: true,
     status: 400,
   },
+  // This cluster has no repository. manager/backup-restore.test.ts shows what a deployer gets from one.
+  'GET /swarmd/backups/snapshots': { to: DEPLOYERS, status: 409 },
+  'POST /swarmd/backups/restores/create': { to: DEPLOYERS, body: (stack) => ({ Name: stack }), status: 409 },
+  'POST /swarmd/backups/restores/stop': {
+    to: DEPLOYERS,
+    body: (stack) => ({ Name: stack }),
+    isInBody: true,
+    absent: 200,
+  },
   'GET /swarmd/whoami': { to: EVERYBODY },
   'GET /swarmd/stacks': { to: EVERYBODY, lists: 'STACK.example.com' },
   'GET /swarmd/overview': { to: EVERYBODY },

@@ -51,11 +51,6 @@ async function start(t: Test, spec = service([DATA])) {
 }
 
 const data = (r: RestoreCluster, nodeId = 'n1') => record(r.c, nodeId, 'shop_data')
-const downloads = (r: RestoreCluster, nodeId: string) =>
-  r
-    .disk(nodeId)
-    .disks()
-    .filter(({ kind }) => kind === 'copy')
 
 async function removeService(r: RestoreCluster, id: string): Promise<void> {
   await r.c.write([{ kind: 'remove', objectKind: 'service', id }])
@@ -86,7 +81,7 @@ t.test('the service runs during the download, starts on the snapshot, and `volum
   )
   t.match(c.running('shop_db'), [{ nodeId: 'n1', volumeNotice: /^runs on a restored backup/ }])
   t.equal(c.events.filter((event) => clusterEvent(c.store, event, 0)?.action === 'restore').length, 1)
-  t.same(downloads(r, 'n1'), [])
+  t.same(await r.downloads('n1'), [])
   r.mark('new')
   t.match(await r.restore({ Name: 'shop', At: between }), { State: 'done' })
   t.equal(r.marks('n1', 'shop_data'), 'a@n1 new@n1')
@@ -163,7 +158,7 @@ t.test('a failure on one node leaves all services of the stack on their data', a
   const before = ids()
   r.disk('n2').isDiskFull = true
   await r.restore({ Name: 'shop' })
-  t.same([ids(), r.marks('n1', 'shop_data'), downloads(r, 'n1')], [before, 'a@n1 b@n1 late@n1', []])
+  t.same([ids(), r.marks('n1', 'shop_data'), await r.downloads('n1')], [before, 'a@n1 b@n1 late@n1', []])
   t.equal(data(r).problem?.message, 'node n2 could not restore shop_data: not enough disk space')
   r.disk('n2').isDiskFull = false
   r.before = (nodeId, { kind }) => {
@@ -212,7 +207,7 @@ t.test('a restore can be stopped until the data is replaced', async (t) => {
     else {
       t.same(await stopping, { Stopped: ['shop_data'] })
       t.same(
-        [await places(c, 'shop_db'), r.marks('n1', 'shop_data'), downloads(r, 'n1')],
+        [await places(c, 'shop_db'), r.marks('n1', 'shop_data'), await r.downloads('n1')],
         ['n1', 'a@n1 b@n1 late@n1', []],
       )
     }

@@ -2,6 +2,7 @@
 
 import { recoverRoutes } from './cluster/backups/recover-route.ts'
 import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
+import { volumeRestoreRoutes } from './cluster/backups/restore-routes.ts'
 import { builtImageRoutes } from './cluster/images/built-image-routes.ts'
 import { imagePushRoutes } from './cluster/images/image-push.ts'
 import { networkCheckRoutes } from './cluster/networks/network-check-routes.ts'
@@ -73,6 +74,7 @@ export function apiRoutes(
     ...snapshotRoutes(server),
     ...backupRoutes(server),
     ...repositoryRoutes(server),
+    ...volumeRestoreRoutes(server),
     ...accessRoutes(server),
     ...userRoutes(server),
     ...channelRoutes(server),

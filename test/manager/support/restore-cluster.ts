@@ -11,7 +11,7 @@ import type { NodeCommand } from '../../../src/api/node-command.ts'
 import type { Volume } from '../../../src/api/objects.ts'
 import { ADMIN, type Rights } from '../../../src/api/rbac/rights.ts'
 import type { Tunnel } from '../../../src/api/tunnel.ts'
-import type { VolumeCommand } from '../../../src/api/volumes/commands.ts'
+import type { FoundCopies, VolumeCommand } from '../../../src/api/volumes/commands.ts'
 import { unlessAborted } from '../../../src/lib/async/scope.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
@@ -37,6 +37,7 @@ import { SmallCluster } from './small-cluster.ts'
 import { random } from './volume-cluster.ts'
 
 const DOWNLOAD_MS = 5_000
+const LIST = { kind: 'list', maxSizeAgeMs: 0 } as const
 
 interface Machine {
   readonly engine: SimulatedEngine
@@ -112,6 +113,10 @@ export class RestoreCluster extends NodeCommands {
 
   disk(nodeId: string): SimulatedVolumes {
     return this.#machine(nodeId).disk
+  }
+
+  async downloads(nodeId: string): Promise<readonly FoundCopies[]> {
+    return (await this.c.clock.wait(this.disk(nodeId).list(LIST), 1_000, 'the list')).copies
   }
 
   /** Adds a mark to the data of all volumes but the kept ones, in the form `mark@node`. */
@@ -217,7 +222,7 @@ export class RestoreCluster extends NodeCommands {
     signal: AbortSignal,
   ): Promise<void> {
     const disk = this.disk(nodeId)
-    if (disk.disks().some(({ kind, name }) => kind === 'copy' && name === id)) return
+    if ((await disk.list(LIST)).copies.some((one) => one.id === id && one.generations.includes(generation))) return
     await sleep(this.c.clock, DOWNLOAD_MS, signal)
     const bytes = new PassThrough().end(JSON.stringify(this.#snapshots.find((one) => one.id === snapshotId)?.writes))
     const sender = { bytes, changesSince: async () => ({ paths: undefined, untilMs: 0 }), onProgress: () => {} }

@@ -4,6 +4,14 @@ import type { Command } from '../../command.ts'
 import { initCommand, offCommand } from './init.ts'
 import { listCommand } from './list.ts'
 import { recoverCommand } from './recover.ts'
+import { restoreCommand } from './restore.ts'
 import { runCommand } from './run.ts'
 
-export const backupCommands: readonly Command[] = [initCommand, listCommand, offCommand, recoverCommand, runCommand]
+export const backupCommands: readonly Command[] = [
+  initCommand,
+  listCommand,
+  offCommand,
+  recoverCommand,
+  restoreCommand,
+  runCommand,
+]
