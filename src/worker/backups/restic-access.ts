@@ -12,8 +12,11 @@ export interface ResticAccess {
   file(text: string): Promise<string>
   /** The known_hosts lines that ssh uses, or has written; undefined without an ssh key. */
   sshHostKeys(): Promise<string | undefined>
+  /** What ssh has complained about. restic often ends before it has passed that on. */
+  sshLog(): Promise<readonly string[]>
 }
 
+const MAX_LOG_LINES = 20
 const SSH_OPTIONS = [
   'BatchMode=yes',
   'ConnectTimeout=15',
@@ -50,9 +53,12 @@ export async function withAccess<T>(
   try {
     const { caCertificate, sshKey, sshHostKeys = '' } = access
     const keys = sshKey === undefined ? undefined : { own: await file(sshKey), hosts: await file(sshHostKeys) }
-    const args = [...(caCertificate ? ['--cacert', await file(caCertificate)] : []), ...sftpArgs(access, keys)]
+    const log = sftpLogin(access.address) ? await file('') : ''
+    const args = [...(caCertificate ? ['--cacert', await file(caCertificate)] : []), ...sftpArgs(access, keys, log)]
     const env = { ...access.environment, RESTIC_REPOSITORY: addressWithLogin(access), RESTIC_PASSWORD: access.password }
-    return await work({ args, env, file, sshHostKeys: async () => keys && readFile(keys.hosts, 'utf8') })
+    const sshLog = async (): Promise<readonly string[]> =>
+      log ? (await readFile(log, 'utf8')).split('\n').slice(-MAX_LOG_LINES) : []
+    return await work({ args, env, file, sshLog, sshHostKeys: async () => keys && readFile(keys.hosts, 'utf8') })
   } finally {
     for (const handle of handles) await handle.close()
   }
@@ -61,6 +67,7 @@ export async function withAccess<T>(
 function sftpArgs(
   { address, sshHostKeys }: RepositoryAccess,
   keys: { readonly own: string; readonly hosts: string } | undefined,
+  log: string,
 ): readonly string[] {
   const login = sftpLogin(address)
   if (!login) return []
@@ -71,7 +78,10 @@ function sftpArgs(
     ...(login.user ? [`User=${login.user}`] : []),
     ...(login.port ? [`Port=${login.port}`] : []),
   ]
-  return ['--option', `sftp.command=ssh ${options.map((option) => `-o ${option}`).join(' ')} ${login.host} -s sftp`]
+  return [
+    '--option',
+    `sftp.command=ssh -E ${log} ${options.map((option) => `-o ${option}`).join(' ')} ${login.host} -s sftp`,
+  ]
 }
 
 /** restic 0.14 takes the login of a REST server only from the address. */

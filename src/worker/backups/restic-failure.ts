@@ -55,7 +55,7 @@ const SUMMARIES: Readonly<Record<RepositoryErrorCode, (address: string) => reado
   REPOSITORY_PASSWORD: (at) => [`the password does not open the repository ${at}`, 'check the password file'],
   REPOSITORY_MISSING: (at) => [
     `there is no repository at ${at}`,
-    'check the address; a folder must be mounted on every node',
+    /^(local:)?\//.test(at) ? 'check the path, and mount the same folder on every node' : 'check the address',
   ],
   REPOSITORY_OTHER: (at) => [
     `${at} is another repository than the cluster's, or the nodes' key was removed`,
@@ -102,7 +102,7 @@ export function resticFailure(end: ResticEnd, access: RepositoryAccess): CodedEr
 export function repositoryFailure(code: RepositoryErrorCode, access: RepositoryAccess, detail = ''): CodedError {
   const [what, advice] = SUMMARIES[code](shownAddress(access.address))
   const words = withoutSecrets(detail, access)
-    .replace(/^Fatal: |^subprocess ssh: | returned error, retrying after [^:]*/g, '')
+    .replace(/^Fatal: | returned error, retrying after [^:]*/g, '')
     .replace(/\p{Cc}+/gu, ' ')
     .trim()
     .slice(0, MAX_DETAIL_LENGTH)

@@ -78,18 +78,20 @@ export class ResticRepository {
     const access = parseAccess(command.access)
     if (creates || addedPassword !== undefined) requireWritable(access)
     return withAccess(access, this.#options, async (given) => {
-      const call = (one: Call) => this.#call(access, given, one, signal)
       let isNew = false
       const id = await this.#idOf(access, given, signal).catch(async (error: unknown) => {
         if (!creates || errorCode(error) !== 'REPOSITORY_MISSING') throw error
-        await call({ args: ['init'] })
+        await this.#call(access, given, { args: ['init'] }, signal)
         isNew = true
         return this.#idOf(access, given, signal)
       })
       const opened = { id, isNew, sshHostKeys: await given.sshHostKeys() }
       if (addedPassword === undefined) return opened
       const owner = ['--user', 'swarmd', '--host', 'nodes']
-      await call({ args: ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)] })
+      const args = ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)]
+      const end = await this.#run(given, { args, isOver: keepsLock }, signal)
+      // If only the removal of the lock has failed, the next step shows whether the key was added.
+      if (end.code !== 0 && !end.complaints.some(keepsLock)) throw await this.#failure(end, access)
       const asNode = { ...given, env: { ...given.env, RESTIC_PASSWORD: addedPassword } }
       const keys = await this.#output(access, asNode, ['key', 'list', '--json'], signal)
       const listed = jsonIn(keys, '[') as readonly { readonly current: boolean; readonly id: string }[]
@@ -344,11 +346,12 @@ export class ResticRepository {
     const cache = cacheDirectory ? [`--cache-dir=${await cacheDirectory()}`, '--cleanup-cache'] : ['--no-cache']
     const [name = '', ...rest] = call.args
     const patienceMs = call.isQuick ? patience.answerMs : patience.transferMs
-    return runRestic(
+    const end = await runRestic(
       { ...call, args: [name, ...given.args, ...cache, ...rest], env: given.env, patienceMs },
       clock,
       signal,
     )
+    return end.code === 0 ? end : { ...end, complaints: [...(await given.sshLog()), ...end.complaints] }
   }
 
   async #failure(end: ResticEnd, access: RepositoryAccess): Promise<CodedError> {

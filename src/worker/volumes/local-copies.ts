@@ -11,6 +11,7 @@ import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { Scope, unlessAborted } from '../../lib/async/scope.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
+import type { Log } from '../../lib/log.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
@@ -34,6 +35,7 @@ export interface LocalCopiesOptions {
   }
   readonly clock: Clock
   readonly random: Random
+  readonly log: Log
 }
 
 export interface MomentRequest {
@@ -69,6 +71,7 @@ export class LocalCopies {
 
   /** Runs the hooks, reads the volumes, and calls `work` after all containers have resumed. */
   async during<T>(request: MomentRequest, signal: AbortSignal, work: (moment: Moment) => Promise<T>): Promise<T> {
+    const { clock, log } = this.#options
     // The ids differ from those of the records, so that a transfer to another node never takes this hold for its own.
     const volumes = request.volumes.map(({ source }) => ({ ...source, id: idOf(source.name) }))
     const ids = volumes.map(({ id }) => id)
@@ -76,8 +79,20 @@ export class LocalCopies {
       return await this.#mutex.run(ids, async () => {
         for (const id of ids) this.#used.add(id)
         try {
+          const startMs = clock.nowMs()
           const moment = await this.#read(volumes, request, signal)
-          return await work({ ...moment, directories: ids.map((id) => dirname(this.#store.filesOf(id, 'incoming'))) })
+          const copiedMs = clock.nowMs()
+          const result = await work({
+            ...moment,
+            directories: ids.map((id) => dirname(this.#store.filesOf(id, 'incoming'))),
+          })
+          const times = {
+            copyMs: Math.round(copiedMs - startMs),
+            pauseMs: moment.pauseMs,
+            storeMs: Math.round(clock.nowMs() - copiedMs),
+          }
+          log.info({ volumes: volumes.map(({ name }) => name), ...times }, 'volumes backed up')
+          return result
         } finally {
           for (const id of ids) this.#used.delete(id)
         }
