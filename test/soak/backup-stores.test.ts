@@ -2,11 +2,12 @@
 
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import { must, run } from '../../lab/run.ts'
+import { must } from '../../lab/run.ts'
 import type { KnownRepository, RepositoryAccess } from '../../src/api/backups/repository-access.ts'
 import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
@@ -232,7 +233,6 @@ async function appendOnly(t: Test): Promise<void> {
   t.same([(await listed(repository)).length, await locks(repository)], [1, []])
 }
 
-/** A small disk, whose folder of locks later takes new files but gives none up. */
 async function onSmallDisk(t: Test): Promise<void> {
   const disk = folder()
   await must(['mount', '-t', 'tmpfs', '-o', 'size=4M', 'tmpfs', disk])
@@ -244,15 +244,33 @@ async function onSmallDisk(t: Test): Promise<void> {
   await t.resolves(save(1024), 'what fits is still stored')
 }
 
-const PATH = process.env.PATH
-for (const program of ['restic', NEW_RESTIC]) {
-  const version = program && (await run([program, 'version'])).stdout.split(' ', 2).join(' ')
-  await t.test(version ?? 'a recent restic', { skip: !program && 'it comes from conda-forge' }, async (t) => {
-    process.env.PATH = program === NEW_RESTIC ? `${dirname(program ?? '')}:${PATH}` : PATH
+async function keepingLocks(t: Test): Promise<void> {
+  const store = await started(t, startAppendOnlyStore)
+  const proxy = createServer((incoming, response) => {
+    const { method, url: path, headers } = incoming
+    if (method === 'DELETE') return void response.writeHead(403).end()
+    const pass = (answer: IncomingMessage) => answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers))
+    incoming.pipe(request({ host: '127.0.0.1', port: 8000, method, path, headers, agent: false }, pass))
+  }).listen(8001, '127.0.0.1')
+  t.teardown(() => void proxy.close())
+  const repository = await init({ ...store.access, address: store.access.address.replace(':8000', ':8001') })
+  const save = () => driver().save(repository, snapshotOf(Buffer.from('x')), signal)
+  await fails(t, 'REPOSITORY_APPEND_ONLY', 'forget', forgets(t, repository, (await save()).snapshotId))
+  await t.resolves(save(), 'no exclusive lock is left')
+}
+
+const { PATH } = process.env
+for (const [name, path] of [
+  ["Debian's restic", PATH],
+  ['a recent restic', NEW_RESTIC && `${dirname(NEW_RESTIC)}:${PATH}`],
+]) {
+  t.test(name ?? '', { skip: !path && 'it comes from conda-forge', timeout: 1_200_000 }, async (t) => {
+    process.env.PATH = path
     t.test('a folder', inFolder)
     t.test('S3', { skip: WITHOUT_S3 }, inS3)
     t.test('SFTP', overSftp)
     t.test('an append-only store', appendOnly)
+    t.test('a store that keeps locks too', keepingLocks)
     t.test('a full store', onSmallDisk)
   })
 }
