@@ -10,7 +10,7 @@ import type { Random } from '../lib/random.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { BackupRunner } from './backups/backup-runner.ts'
-import { RUN_STEPS } from './backups/run-steps.ts'
+import type { RUN_STEPS } from './backups/run-steps.ts'
 import type { VolumeLoops } from './control/volumes/volume-maintenance.ts'
 import { createControlLoops } from './control-loops.ts'
 import type { Dispatcher } from './dispatcher/dispatcher.ts'
@@ -40,6 +40,7 @@ export interface LeadershipOptions {
   readonly consensus: Consensus
   readonly acme: AcmeClient | undefined
   readonly send: Sender | undefined
+  readonly backupSteps: typeof RUN_STEPS
   readonly reachability: ProblemFacts['reachability']
   /** Resolves when a quorum has confirmed the current leader. @throws {CodedError} NO_LEADER */
   readonly readIndex: () => Promise<unknown>
@@ -125,7 +126,7 @@ export class Leadership {
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper, mustYield })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]
     const answers = new AnswerWatch({ ...shared, open: (...stream) => dispatcher.openStream(...stream) })
-    const backups = new BackupRunner({ ...shared, commands, links, surveyor, keeper, steps: RUN_STEPS })
+    const backups = new BackupRunner({ ...shared, commands, links, surveyor, keeper, steps: this.#options.backupSteps })
     for (const loop of [answers, ...loops, backups, ...this.#notifiers(shared)])
       scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
   }

@@ -21,6 +21,7 @@ import type { RaftMetrics } from '../raft/raft-metrics.ts'
 import { RaftNode } from '../raft/raft-node.ts'
 import { DEFAULT_RAFT_CONFIG, type RaftNodeOptions, type RaftNodeStatus } from '../raft/raft-node-types.ts'
 import type { AddressUse } from './addresses/address-pool.ts'
+import { RUN_STEPS } from './backups/run-steps.ts'
 import { AbsentNodes, type Access, authorizeNode } from './ca/authorize.ts'
 import type { VolumeLoops } from './control/volumes/volume-maintenance.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
@@ -84,6 +85,8 @@ export interface ManagerOptions {
   readonly acme?: AcmeClient
   /** Delivers the leader's notifications. Without it, none are sent. */
   readonly send?: Sender
+  /** What a backup does after the volumes. The simulator replaces the encryption, which takes real time. */
+  readonly backupSteps?: typeof RUN_STEPS
   /** Lets the leader copy an image from one node to another. Without it, nodes get no images from other nodes. */
   readonly copyImage?: ImageCopier
   /** the number of nodes up to which a cluster counts as small (default: SMALL_UP_TO); the simulator lowers it */
@@ -222,6 +225,7 @@ export class Manager {
       dispatcher: this.dispatcher,
       acme: options.acme,
       send: options.send,
+      backupSteps: options.backupSteps ?? RUN_STEPS,
       reachability: (nodeId) => this.reachability(nodeId),
       readIndex: () => this.raft.readIndex(),
       consensus: {

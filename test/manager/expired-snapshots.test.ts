@@ -6,7 +6,9 @@ import type { Snapshot, SnapshotSubject, VolumeSubject } from '../../src/api/bac
 import { SeededRandom } from '../../src/lib/random.ts'
 import { formatTime, parseTime } from '../../src/lib/time/clock.ts'
 import { expiredSnapshots, type Retention } from '../../src/manager/backups/expired-snapshots.ts'
+import { quickOrFull } from '../support/soak.ts'
 
+t.setTimeout(600_000)
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const YEAR_MS = 365 * DAY_MS
@@ -198,10 +200,10 @@ function playHistory(seed: number): { readonly broken?: string; readonly left: n
 }
 
 t.test('pruning keeps its promises in seeded histories, and still prunes', async (t) => {
-  const results = Array.from({ length: 50 }, (_, seed) => playHistory(seed))
+  const results = Array.from({ length: quickOrFull(15, 300) }, (_, seed) => playHistory(seed))
   t.strictSame(
     results.flatMap(({ broken }) => broken ?? []),
     [],
   )
-  t.ok(results.filter(({ left }) => left < 250).length >= 44, 'of about 670 snapshots')
+  t.ok(results.filter(({ left }) => left < 250).length >= 0.8 * results.length, 'of about 670 snapshots')
 })

@@ -15,6 +15,7 @@ import { DataPlaneWatch } from './cluster/cluster-data-plane.ts'
 import type { SimMachine } from './cluster/cluster-machine.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster/cluster-profile.ts'
 import { type Marks, SimulatedCluster } from './cluster/simulated-cluster.ts'
+import { BackupOperator } from './data/backup-operator.ts'
 import { DataAdvice } from './data/data-advice.ts'
 import { DataChecker } from './data/data-checker.ts'
 import { DataCommands } from './data/data-commands.ts'
@@ -100,6 +101,7 @@ class ClusterSimulation {
   readonly #damage: WorkerDamage | undefined
   readonly #rbacUsers: RbacUsers | undefined
   readonly #pipelines: Pipelines | undefined
+  readonly #backups: BackupOperator | undefined
   readonly #clocks: WrongClocks | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
@@ -139,6 +141,8 @@ class ClusterSimulation {
     this.#clientRandom = random.fork()
     if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
     if (profile.damagesWorkers) this.#damage = new WorkerDamage(cluster, random.fork())
+    if (profile.backupEveryMs)
+      this.#backups = new BackupOperator({ ...this.#formation, commands, random: random.fork() })
     cluster.observers.add((event, view) => {
       if (profile.hasClient && this.#phase === 'calm') this.#availability.observe(event, view)
     })
@@ -191,6 +195,7 @@ class ClusterSimulation {
       volumeOperationShare,
       rbacEveryMs,
       releaseEveryMs = 0,
+      backupEveryMs = 0,
     } = cluster.profile
     const isOnlyData = volumeOperationShare === 1
     this.#phase = 'calm'
@@ -204,6 +209,7 @@ class ClusterSimulation {
     if (!isOnlyData) this.#commandMachineLater()
     if (this.#rbacUsers) this.#letAskLater(this.#rbacUsers, rbacEveryMs)
     else if (this.#pipelines) this.#letAskLater(this.#pipelines, releaseEveryMs)
+    if (this.#backups) this.#letAskLater(this.#backups, backupEveryMs)
     await cluster.advance(calmMs)
     this.#phase = 'stall'
     this.#availability.forget()
@@ -234,7 +240,9 @@ class ClusterSimulation {
     this.#damage?.begin(() => this.#phase === 'storm')
     for (let left = rewinds; left >= 0; left--) {
       await cluster.advance(stormMs / (rewinds + 1))
-      if (left > 0) await this.#rewinds.rewind()
+      const backups = left > 0 && this.#backups && this.#rbacRandom.float() < 0.6 ? this.#backups : undefined
+      if (backups?.recoveredState()) await this.#rewinds.recover(() => backups.recoveredState()!)
+      else if (left > 0) await this.#rewinds.rewind()
     }
     const heal = (): void => {
       this.#phase = 'healed'
@@ -268,6 +276,7 @@ class ClusterSimulation {
         ...(this.#pipelines?.oneOffs.complaints() ?? []),
         ...this.#requests.hanging(),
       ]
+      open.push(...(this.#backups?.follow(open.length === 0) ?? []))
       if (open.length === 0) {
         if (looks++ === 0) wellSinceMs = clock.nowMs()
         continue
@@ -357,7 +366,7 @@ class ClusterSimulation {
     })
   }
 
-  #letAskLater(users: RbacUsers | Pipelines, meanMs: number): void {
+  #letAskLater(users: RbacUsers | Pipelines | BackupOperator, meanMs: number): void {
     this.#cluster.clock.setTimer(2 * meanMs * this.#rbacRandom.float(), () => {
       if (this.#phase === 'healed') return
       users.operate()

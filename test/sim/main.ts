@@ -1,11 +1,11 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
 // RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `rbac` (one with restricted users),
 // `releases` (one with pipelines), `hooks` (one whose services have hooks), `causes` (one whose failures have causes),
-// `clocks` (one with wrong clocks), `damage` (one whose workers lose their storage),
+// `clocks` (one with wrong clocks), `backups` (one that backs up and restores its volumes), `damage` (one whose workers lose their storage),
 // `certificates`, `schedules`, `notify`, `logs`, `routes`, `paths`, `images` or `usage`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
-import { drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster/cluster-profile.ts'
+import { drawBackupProfile, drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster/cluster-profile.ts'
 import type { Marks } from './cluster/simulated-cluster.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { simulateNodes } from './raft/raft-node-simulation.ts'
@@ -37,6 +37,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   nodes: simulateNodes,
   cluster: (options) => simulateCluster({ ...options, profile: { hasClient: true } }),
   data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
+  backups: (options) => simulateCluster({ ...options, drawProfile: drawBackupProfile }),
   rbac: (options) => simulateCluster({ ...options, drawProfile: drawRbacProfile }),
   damage: (options) => simulateCluster({ ...options, profile: { damagesWorkers: true } }),
   hooks: (options) => simulateCluster({ ...options, profile: { hasHooks: true } }),

@@ -34,7 +34,7 @@ const PERIOD_OF: Readonly<Record<Period, (timeMs: number) => number | string>> =
 }
 
 /**
- * The snapshots to forget, oldest first; none unless the run has stored a state.
+ * The snapshots to forget; none unless the run has stored a state. States come first, so that an interruption leaves none without its data.
  * @param snapshots only those of this cluster
  */
 export function expiredSnapshots(snapshots: readonly Snapshot[], retention: Retention): readonly Snapshot[] {
@@ -54,6 +54,7 @@ export function expiredSnapshots(snapshots: readonly Snapshot[], retention: Rete
   return newestFirst
     .filter((one) => !kept.has(one) && !isProtected(one) && !used.has(one.id.slice(0, USED_DIGITS)))
     .reverse()
+    .sort((a, b) => Number(b.kind === 'state') - Number(a.kind === 'state'))
 }
 
 /**

@@ -6,6 +6,8 @@ import type { Links } from '../links/links.ts'
 import type { NodeCommands } from '../links/node-commands.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { imagesStep } from './images-step.ts'
+import { pruneSnapshots } from './prune-snapshots.ts'
+import { readBack } from './read-back.ts'
 import { stateStep } from './state-step.ts'
 
 export interface StepContext extends Omit<LoopOptions, 'subscribe'> {
@@ -22,4 +24,9 @@ export interface StepContext extends Omit<LoopOptions, 'subscribe'> {
  */
 export type RunStep = (context: StepContext) => Promise<string>
 
-export const RUN_STEPS: { readonly [Name in StepName]?: RunStep } = { images: imagesStep, state: stateStep }
+export const RUN_STEPS: { readonly [Name in StepName]?: RunStep } = {
+  images: imagesStep,
+  state: stateStep,
+  prune: pruneSnapshots,
+  check: readBack,
+}

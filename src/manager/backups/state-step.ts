@@ -12,7 +12,7 @@ import { sealedBackup } from './sealed-backup.ts'
 /** Stays below the limit for a snapshot's tags. Images come first, because nothing else keeps their snapshots. */
 const MAX_USES = 1_900
 
-export async function stateStep(context: StepContext): Promise<string> {
+export async function stateStep(context: StepContext, seal: typeof sealedBackup = sealedBackup): Promise<string> {
   const { view, commands, repository, run, clock, signal } = context
   const { keys, images = [] } = repository
   const earlier = view
@@ -29,7 +29,7 @@ export async function stateStep(context: StepContext): Promise<string> {
     name: STATE_FILE,
     beside: { [IDENTITY_FILE]: keys.sealedIdentity },
   }
-  const sealed = await sealedBackup(view, keys.recipient, clock)
+  const sealed = await seal(view, keys.recipient, clock)
   await onRepositoryNode(context, (nodeId) => new BackupCommands(commands, nodeId, signal).storeFiles(fields, sealed))
   return bytesSize(sealed.length)
 }

@@ -16,6 +16,7 @@ import { ConnectionRaftTransport, RAFT_PATH, RAFT_SNAPSHOT_PATH } from '../../..
 import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { RaftStorage } from '../../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../../src/raft/record-codec.ts'
+import { SIMULATED_STEPS } from '../machine/simulated-backups.ts'
 import { simulatedSecretDriver } from '../machine/simulated-secret-driver.ts'
 import type { SimulatedDisk } from '../world/disk.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
@@ -78,6 +79,7 @@ export class ManagerPart {
       transport: this.#transport,
       raftConfig,
       smallUpTo: SIMULATED_SMALL_UP_TO,
+      backupSteps: SIMULATED_STEPS,
       secretDrivers: simulatedSecretDriver(clock, random.fork()),
       clock,
       random,

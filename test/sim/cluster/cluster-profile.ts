@@ -16,6 +16,8 @@ export interface ClusterProfile {
   readonly scenario?: Readonly<Record<string, unknown>>
   /** average time between the commands of a stack's pipelines; undefined means that there are none */
   readonly releaseEveryMs?: number
+  /** average time between the commands about backups, and the faults of their store; undefined means that there are none */
+  readonly backupEveryMs?: number
   readonly managers: number
   readonly workers: number
   /** duration of the phases without and with faults */
@@ -182,6 +184,16 @@ export function drawDataProfile(random: SeededRandom): ClusterProfile {
     rewinds: random.float() < 0.5 ? 1 + random.below(3) : 0,
     losesMajority: false,
     joinShare: 0.3,
+  }
+}
+
+/** The same, with a second operator who backs up, restores and recovers. */
+export function drawBackupProfile(random: SeededRandom): ClusterProfile {
+  return {
+    ...drawDataProfile(random),
+    calmMs: 25_000,
+    operationEveryMs: 3_000 + random.below(9_000),
+    backupEveryMs: 1_000 + random.below(2_000),
   }
 }
 

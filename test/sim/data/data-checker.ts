@@ -114,6 +114,20 @@ export class DataChecker {
     this.#claims.choose(places, { writes: contentsAt(machine, name), machine, nodeId })
   }
 
+  /** A node has replaced the volume by a snapshot. Until the cluster knows that, its slots may get either data. */
+  restoring(volume: Volume): void {
+    const { spec, slots } = volume
+    this.#claims.giveUp([...this.#claims.meantBy(volume), ...slots.map(({ slot }) => ({ name: spec.Name, slot }))])
+    this.#divergences.decided(spec.Name)
+  }
+
+  /** The cluster calls the volume restored, so its slots must start on that data. */
+  restored({ spec: { Name: name }, slots, nodeId }: Volume, machine: SimMachine): void {
+    const places = slots.map(({ slot }) => ({ name, slot }))
+    this.#claims.giveUp(places)
+    this.#claims.choose(places, { writes: contentsAt(machine, name), machine, nodeId })
+  }
+
   /** `volume move --from-copy`, which takes the volume's partners along. */
   recovering({ spec, nodeId }: Volume): Outcomes {
     const tell = (): void => {

@@ -46,6 +46,17 @@ export class Rewinds {
     else if (this.#backups.length > 0) await this.#restore()
   }
 
+  /** All machines are lost with their disks, and a new one begins with the state from the repository. */
+  async recover(readState: () => BackupState): Promise<void> {
+    const cluster = this.#cluster
+    await this.#lose(cluster.machines, 0)
+    const machine = this.#pick(cluster.machines)
+    cluster.trace(machine.host, 'recovers the cluster from the repository')
+    cluster.mark('backups: the cluster is recovered')
+    this.#backups.length = 0
+    await this.#begin(machine, readState(), 0)
+  }
+
   async #force(survivor: SimMachine): Promise<void> {
     const cluster = this.#cluster
     const lost = this.#managers().filter((machine) => machine !== survivor)
@@ -73,15 +84,20 @@ export class Rewinds {
     for (const branch of ['move', 'recovery', 'restore'])
       if ((cluster.marks[branch] ?? 0) > (marks[branch] ?? 0) + (branch === 'restore' ? 1 : 0))
         cluster.mark(`restore older than a ${branch}`)
+    await this.#begin(machine, backup, this.#pick([0, 15_000, 30_000, 600_000]))
+  }
+
+  async #begin(machine: SimMachine, backup: BackupState, awaitNodesMs: number): Promise<void> {
+    const cluster = this.#cluster
     const { clusterId, nodeId, raftId, state } = restoredCluster({
       backup,
       requestPem: createRequest({ keyPem: createKey(), subject: { commonName: 'swarm-node' } }),
       address: machine.address,
       host: machine.ip,
       availability: 'active',
-      awaitNodesMs: this.#pick([0, 15_000, 30_000, 600_000]),
+      awaitNodesMs,
       wallMs: cluster.clock.wallMs(),
-      random: random.fork(),
+      random: this.#random.fork(),
     })
     const certificate = issueCertificate(state.objects.find((object) => object.kind === 'cluster')!)
     cluster.rewind([])
@@ -92,11 +108,11 @@ export class Rewinds {
   }
 
   /** The machines return empty, some with their volumes. */
-  async #lose(machines: readonly SimMachine[]): Promise<void> {
+  async #lose(machines: readonly SimMachine[], keepingShare = 0.5): Promise<void> {
     const cluster = this.#cluster
     await cluster.until(() => !machines.some(({ busy }) => busy), LIMIT_MS, 'the lost machines have stopped')
     for (const machine of machines) {
-      const keepsVolumes = this.#random.float() < 0.5
+      const keepsVolumes = this.#random.float() < keepingShare
       cluster.trace(machine.host, `is lost${keepsVolumes ? ', but for its volumes' : ' with its volumes'}`)
       machine.powerOff()
       machine.isLost = true

@@ -1,6 +1,7 @@
 // restic on a simulated machine. Each command takes time, and may be killed in the middle, which leaves its lock behind.
 
 import type { Readable, Writable } from 'node:stream'
+import { serialize } from 'node:v8'
 import type {
   BackupCommandOf,
   OpenedRepository,
@@ -10,9 +11,12 @@ import type {
 import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
 import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
 import { type ListedSnapshot, type SnapshotSubject, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
+import { allObjects } from '../../../src/api/kinds/kinds.ts'
 import type { Progress } from '../../../src/api/volumes/commands.ts'
 import type { Random } from '../../../src/lib/random.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'
+import { RUN_STEPS } from '../../../src/manager/backups/run-steps.ts'
+import { stateStep } from '../../../src/manager/backups/state-step.ts'
 import type { NodeBackups } from '../../../src/worker/backups/node-backups.ts'
 import type { Content, SimulatedRepository } from './simulated-repository.ts'
 import type { SimulatedVolumes } from './simulated-volumes.ts'
@@ -29,6 +33,12 @@ type Storing = Pick<BackupCommandOf<'store-image'>, 'origin' | 'nowMs'>
 
 const COMMAND_MS = 800
 const SLOW_COMMAND_MS = 20_000
+
+/** The steps of a run, with a state in `v8.serialize`'s form. Encryption ends in real time, which no seed repeats. */
+export const SIMULATED_STEPS: typeof RUN_STEPS = {
+  ...RUN_STEPS,
+  state: (context) => stateStep(context, async (view) => serialize({ index: view.index, objects: allObjects(view) })),
+}
 
 export class SimulatedBackups implements NodeBackups {
   readonly #options: SimulatedBackupsOptions

@@ -79,8 +79,8 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly tooLarge = new Set<string>()
   /** called when a container with volumes starts, before its first write */
   onStart: (task: Task) => void = () => {}
-  /** called when a download has become the volume, with the data that it has replaced */
-  onRestore: (name: string, replaced: readonly Write[], downloadId: string) => void = () => {}
+  /** called when a download has become a volume */
+  onRestore: (downloadId: string) => void = () => {}
   readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
   /** by name of a held volume: the lineage of its copy */
   readonly #captured = new Map<string, Lineage | undefined>()
@@ -296,10 +296,9 @@ export class SimulatedVolumes implements NodeVolumes {
     if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
     const copy = this.#take(id, generation)
     const lineage = this.isOld ? undefined : lineageAfter(command, copy.lineage, this.#now())
-    const replaced = this.volumes.get(name)?.writes ?? []
     this.#vacate(name, keepAs)
     this.volumes.set(name, { stamp, labels, writes: copy.writes, lineage, stillWrites: copy.writes.length })
-    if (isDownloadId(id)) this.onRestore(name, replaced, id)
+    if (isDownloadId(id)) this.onRestore(id)
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
     return lineage
   }

@@ -33,6 +33,7 @@ export type ClusterProperty =
   | 'tasks without a node use up no network'
   | 'rebalancing'
   | 'volumes'
+  | 'backups keep their promises'
   | 'a task starts on the newest data'
   | 'a slot keeps its claim'
   | 'services that share volumes run together'

@@ -1,0 +1,316 @@
+// Pruning, stale locks, reading back, problems and hints, with the leader's real runs on a model of the repository.
+
+import { PassThrough } from 'node:stream'
+import t, { type Test } from 'tap'
+import { type BackupRun, REPOSITORY_ID } from '../../src/api/backup/records.ts'
+import type { BackupCommand } from '../../src/api/backups/commands.ts'
+import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
+import type { NodeCommand } from '../../src/api/node-command.ts'
+import type { Volume } from '../../src/api/objects.ts'
+import type { StatusJson } from '../../src/api/observe/problems.ts'
+import type { Labels } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import type { Tunnel } from '../../src/api/tunnel.ts'
+import { atOnce } from '../../src/lib/async/slices.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import type { Clock } from '../../src/lib/time/clock.ts'
+import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
+import { duePart, PARTS } from '../../src/manager/backups/read-back.ts'
+import { changeRepository, requireRepository } from '../../src/manager/backups/repository.ts'
+import { Links } from '../../src/manager/links/links.ts'
+import { NodeCommands, type OpenCommand } from '../../src/manager/links/node-commands.ts'
+import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
+import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { type StoreView, updateTo } from '../../src/manager/store/types.ts'
+import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
+import { applyBackupCommand } from '../../src/worker/backups/node-backups.ts'
+import { SIMULATED_STEPS, SimulatedBackups } from '../sim/machine/simulated-backups.ts'
+import { SimulatedEngine } from '../sim/machine/simulated-engine.ts'
+import { SimulatedRepository } from '../sim/machine/simulated-repository.ts'
+import { SimulatedVolumes } from '../sim/machine/simulated-volumes.ts'
+import { UNSTORED } from '../support/objects.ts'
+import { listed, problemsOf } from './support/problem-watch.ts'
+import { SmallCluster } from './support/small-cluster.ts'
+import { random } from './support/volume-cluster.ts'
+
+const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
+const DAY_MS = 24 * HOUR_MS
+
+/** A cluster of one node. Days pass on the wall clock alone, and only the test starts runs unless it elects a leader with a schedule. */
+class BackedUp extends NodeCommands {
+  readonly c: SmallCluster
+  readonly repository = new SimulatedRepository()
+  readonly disk: SimulatedVolumes
+  readonly sent: NodeCommand[] = []
+  before: (command: NodeCommand) => unknown = () => undefined
+  aheadMs = 0
+  readonly #restic: SimulatedBackups
+
+  constructor(c: SmallCluster) {
+    const { clock } = c
+    super(() => Promise.reject(new Error('no tunnel is needed')), clock)
+    this.c = c
+    this.disk = new SimulatedVolumes(new SimulatedEngine({ clock, description: {} }), clock, random)
+    this.#restic = new SimulatedBackups({ host: 'n1', repository: this.repository, volumes: this.disk, clock, random })
+  }
+
+  static async start(t: Test, hasRepository = true): Promise<BackedUp> {
+    const made = new BackedUp(await SmallCluster.start({ nodes: 1 }))
+    await made.c.changeNode('n1', ({ description }) => ({
+      description: { ...description, VolumeProblem: '', ResticProblem: '' },
+    }))
+    await made.label({ 'io.swarmctl.backups.schedule': 'never', 'io.swarmctl.backups.history': 'days=5' })
+    await made.addVolume('shop_data', { [STACK_LABEL]: 'shop' })
+    if (hasRepository) await made.init(t)
+    return made
+  }
+
+  async init(t: Test): Promise<void> {
+    const { store, log, clock: own } = this.c
+    const access = { address: '/srv/backups', password: 'p', environment: {}, id: 'r' }
+    const fields = { access, keys: { recipient: '', sealedIdentity: '' }, servedUntilMs: own.wallMs(), succeededAt: '' }
+    const setAt = new Date(own.wallMs()).toISOString()
+    await this.c.write([
+      { kind: 'create', object: { kind: 'repository', id: REPOSITORY_ID, meta: UNSTORED, ...fields, setAt } },
+    ])
+    this.repository.id = 'r'
+    this.repository.passwords.add('p')
+    const clock: Clock = {
+      nowMs: () => own.nowMs(),
+      wallMs: () => own.wallMs() + this.aheadMs,
+      setTimer: (delayMs, fire) => own.setTimer(delayMs, fire),
+    }
+    const subscribe = store.subscribe.bind(store)
+    const shared = { view: store, subscribe, proposer: log, commands: this, clock, random, log: silentLog }
+    const loops = { surveyor: { catchUp: async () => {} }, keeper: { isBusy: () => false }, links: new Links(shared) }
+    const leadership = new AbortController()
+    t.teardown(() => leadership.abort())
+    void new BackupRunner({ ...shared, ...loops, steps: SIMULATED_STEPS }).run(leadership)
+  }
+
+  async label(labels: Labels): Promise<void> {
+    const cluster = this.c.store.cluster()!
+    await this.c.write([
+      updateTo({ ...cluster, spec: { ...cluster.spec, Labels: { ...cluster.spec.Labels, ...labels } } }),
+    ])
+  }
+
+  async addVolume(Name: string, Labels: Labels = {}, storage: Volume['storage'] = 'plain'): Promise<void> {
+    this.disk.fill(Name, Labels)
+    const { stamp } = this.disk.volumes.get(Name)!
+    const object = newVolume(Name, { spec: { Name, Labels }, nodeId: 'n1', storage, presence: 'present', stamp })
+    await this.c.write([{ kind: 'create', object }])
+  }
+
+  changeVolume(id: string, fields: Partial<Volume>): Promise<unknown> {
+    return this.c.write([updated(this.c.store.get('volume', id)!, fields)])
+  }
+
+  /** One run on each of the next days; returns the last. */
+  async daily(days = 1): Promise<BackupRun> {
+    const { store, log, clock } = this.c
+    for (let left = days; left > 0; left--) {
+      const id = random.id()
+      this.aheadMs += DAY_MS
+      await clock.wait(
+        changeRepository({ view: store, proposer: log }, () => ({ requestedRunId: id })),
+        MINUTE_MS,
+        'a request',
+      )
+      await this.c.until(() => this.run?.id === id && this.run.endedAt !== '', 'the end of the run', HOUR_MS)
+    }
+    return this.run!
+  }
+
+  get run(): BackupRun | undefined {
+    return requireRepository(this.c.store).run
+  }
+
+  count(name: string): number {
+    const snapshots = [...this.repository.snapshots.values()].flatMap((one) => parseSnapshot(one) ?? [])
+    return snapshots.filter((one) => (one.kind === 'state' ? 'state' : one.name) === name).length
+  }
+
+  problems(laterMs = 0): readonly string[] {
+    return listed(this.c, { nowMs: this.c.clock.wallMs() + this.aheadMs + laterMs })
+  }
+
+  status(view: StoreView = this.c.store, stacks?: readonly string[]): StatusJson {
+    const nowMs = this.c.clock.wallMs() + this.aheadMs
+    return atOnce(clusterStatus(view, { nowMs, hasLeader: true, reachability: () => 'reachable' }, stacks))
+  }
+
+  override async during<T>(
+    _nodeId: string,
+    command: NodeCommand,
+    signal: AbortSignal,
+    talk: (open: OpenCommand) => Promise<T>,
+  ): Promise<T> {
+    this.sent.push(command)
+    await this.before(command)
+    const tunnel = new PassThrough()
+    const done = applyBackupCommand(this.#restic, command as BackupCommand, tunnel as unknown as Tunnel, signal)
+      .then((result) => ({ kind: 'done', result }))
+      .finally(() => tunnel.end())
+    return talk({ tunnel, expect: () => done } as unknown as OpenCommand)
+  }
+}
+
+t.test('a run prunes by the settings of the cluster and of each volume, and leaves foreign snapshots', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { repository } = shop
+  await shop.addVolume('long', { 'io.swarmctl.backup.history': 'days=7' })
+  const origin = { clusterId: shop.c.store.cluster()!.id, writer: 'recovered', runId: 'r', number: 1 }
+  const foreign = [
+    ['nightly'],
+    ...[origin, { ...origin, clusterId: 'other' }].map((one) => tagsOf(one, { kind: 'state', uses: [] })),
+  ]
+  const ids = foreign.map((tags) => repository.add(tags, 1_000))
+  t.match(await shop.daily(9), { hasFailed: false, steps: { prune: { message: 'removed 3 old snapshots' } } })
+  t.same([shop.count('shop_data'), shop.count('long'), shop.count('state')], [5, 7, 5 + 2])
+  t.ok(ids.every((id) => repository.snapshots.has(id)))
+  t.notOk(repository.hasUnusedData)
+  await shop.c.write([{ kind: 'remove', objectKind: 'volume', id: 'long' }])
+  await shop.daily(9)
+  t.equal(shop.count('long'), 7, 'the history of a removed volume stays')
+})
+
+t.test('a failing volume is a problem, and keeps its snapshots, while the others are pruned', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.addVolume('blog_data', { [STACK_LABEL]: 'blog' })
+  await shop.daily(5)
+  const data = shop.disk.volumes.get('blog_data')!
+  shop.disk.volumes.delete('blog_data')
+  await shop.label({ 'io.swarmctl.backups.history': 'days=1' })
+  await shop.daily(2)
+  t.same([shop.count('blog_data'), shop.count('shop_data') < 5], [5, true])
+  t.same(shop.problems(), ['warning backup: the backup of volume blog_data has failed'])
+  t.match(problemsOf(shop.c), [{ Stack: 'blog', Cause: /^the last snapshot is from .*was removed from this node/ }])
+  const seenBy = (stack: string) =>
+    shop.status(scopedView(shop.c.store, { role: 'deployer', stacks: [stack] })).Problems
+  t.same([seenBy('blog').length, seenBy('shop').length], [1, 0])
+  shop.disk.volumes.set('blog_data', data)
+  await shop.daily()
+  t.same(shop.problems(), [])
+})
+
+t.test('a store that is down is one problem, for admins, which lasts while a retry runs', async (t) => {
+  const shop = await BackedUp.start(t)
+  shop.repository.fault = 'down'
+  await shop.daily()
+  const lists = new Set<string>()
+  shop.before = () => lists.add(shop.problems().join())
+  await shop.c.clock.advance(10 * MINUTE_MS)
+  t.same([...lists], ['warning backup: the last backup has failed'])
+  t.same(shop.status(scopedView(shop.c.store, { role: 'viewer' })).Problems, [])
+  shop.repository.fault = undefined
+  await shop.c.clock.advance(20 * MINUTE_MS)
+  t.same(shop.problems(), [])
+})
+
+t.test('a backup is overdue 12 hours after the due time that it has missed', async (t) => {
+  const shop = await BackedUp.start(t)
+  await shop.daily()
+  t.same(shop.problems(100 * DAY_MS), [], 'not without a schedule')
+  await shop.label({ 'io.swarmctl.backups.schedule': '@every 1h' })
+  await shop.daily()
+  t.same(shop.problems(11 * HOUR_MS), [])
+  t.same(shop.problems(14 * HOUR_MS).toSorted(), [
+    'critical backup: the backup of the cluster is overdue',
+    'critical backup: the backup of volume shop_data is overdue',
+  ])
+})
+
+t.test('an append-only store causes no failure, and gets one attempt to delete in a run', async (t) => {
+  const shop = await BackedUp.start(t)
+  shop.repository.isAppendOnly = true
+  await shop.daily(8)
+  shop.sent.length = 0
+  t.match(await shop.daily(), { hasFailed: false, steps: { prune: { message: /the store refuses deletions/ } } })
+  t.same(
+    shop.sent.flatMap((one) => (one.kind === 'forget-snapshots' ? one.ids.length : [])),
+    [1],
+  )
+  t.same([shop.count('shop_data'), shop.problems()], [9, []])
+})
+
+t.test("a live lock is never broken, and another machine's stale one goes after half an hour", async (t) => {
+  const shop = await BackedUp.start(t)
+  const { repository, c } = shop
+  await shop.daily(5)
+  let id = repository.lock('laptop', false)
+  for (let round = 0; round < 3; round++) {
+    t.match(await shop.daily(), { hasFailed: false, steps: { prune: { message: /another restic has locked/ } } })
+    t.ok(repository.locks.delete(id))
+    id = repository.lock('laptop', false)
+    await c.clock.advance(HOUR_MS)
+  }
+  await shop.daily()
+  await c.clock.advance(25 * MINUTE_MS)
+  await shop.daily()
+  t.ok(repository.locks.has(id), 'although the wall clock has jumped')
+  await c.clock.advance(6 * MINUTE_MS)
+  await shop.daily()
+  t.same([repository.locks.size, shop.count('state')], [0, 5])
+})
+
+t.test("the exclusive lock of a node's killed restic goes at once", async (t) => {
+  const shop = await BackedUp.start(t)
+  shop.repository.locks.get(shop.repository.lock('n1', true))!.isAlive = false
+  t.match(await shop.daily(), { hasFailed: false })
+})
+
+t.test('a restore that begins stops the pruning, and a later run completes it', async (t) => {
+  const shop = await BackedUp.start(t)
+  const { repository } = shop
+  await shop.daily(5)
+  const [snapshotId = ''] = repository.snapshots.keys()
+  const restore = { id: 'r', snapshotId, takenAt: '', requestedAt: '', toNodeId: '' }
+  shop.before = async ({ kind }) => {
+    repository.fault = kind === 'forget-snapshots' ? 'slow' : undefined
+    if (kind === 'forget-snapshots') await shop.changeVolume('shop_data', { restore })
+  }
+  t.match(await shop.daily(), { hasFailed: false, steps: { prune: { message: /a restore is reading/ } } })
+  await shop.daily(2)
+  t.ok(repository.snapshots.has(snapshotId))
+  shop.before = () => (repository.fault = undefined)
+  await shop.changeVolume('shop_data', { restore: undefined })
+  await shop.daily()
+  t.same([shop.count('state'), repository.hasUnusedData], [5, false])
+})
+
+t.test('each day reads the next part, also after a wrong clock', async (t) => {
+  const at = '2026-01-01T00:00:00Z'
+  const partAfter = (part: number, hours: number) => duePart({ part, at }, Date.parse(at) + hours * HOUR_MS)
+  t.same([partAfter(1, 19), partAfter(1, 23), partAfter(PARTS, 24), partAfter(4, -10_000)], [undefined, 2, 1, 5])
+})
+
+t.test('damage is a critical problem and stops the pruning, until its part can be read', async (t) => {
+  const shop = await BackedUp.start(t)
+  shop.repository.damagedPart = 3
+  await shop.daily(2)
+  t.same(shop.problems(), [])
+  t.match(await shop.daily(5), { hasFailed: true, steps: { prune: { message: /damaged/ } } })
+  t.same(shop.problems(), ['critical backup: a part of the backups cannot be read'])
+  t.ok(shop.count('shop_data') >= 7)
+  shop.repository.damagedPart = undefined
+  t.match(await shop.daily(), { hasFailed: false, steps: { check: { message: /part 3 of/ } } })
+  t.same(shop.problems(), [])
+})
+
+t.test('volumes without a backup get a hint, and are no problem', async (t) => {
+  const shop = await BackedUp.start(t, false)
+  const hints = (...given: Parameters<BackedUp['status']>) => shop.status(...given).Hints?.map(({ Summary }) => Summary)
+  await shop.addVolume('cache', { 'io.swarmctl.backup': 'false' })
+  await shop.addVolume('nfs', {}, 'shared')
+  await shop.addVolume('blog_data', { [STACK_LABEL]: 'blog' })
+  t.same([hints(), shop.problems()], [['2 volumes have no backup: blog_data, shop_data'], []])
+  t.same(hints(shop.c.store, ['blog']), ['1 volume has no backup: blog_data'])
+  t.same(hints(scopedView(shop.c.store, { role: 'deployer', stacks: ['shop'] })), ['1 volume has no backup: shop_data'])
+  await shop.init(t)
+  const uncovered = '1 volume has storage that backups cannot include: nfs'
+  t.same(hints(), ['2 volumes have no backup yet: blog_data, shop_data', uncovered])
+  await shop.daily()
+  t.same(hints(), [uncovered])
+})

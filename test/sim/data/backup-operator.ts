@@ -1,0 +1,184 @@
+// An operator who turns backups on, runs them and restores from them at any moment, while the store is slow, down, full or locked by
+// another program. After the faults, a backup has to succeed.
+
+import { deserialize } from 'node:v8'
+import type { BackupState } from '../../../src/api/backup/backup-archive.ts'
+import { STATE_FILE } from '../../../src/api/backup/state-keys.ts'
+import type { RestoreRequest } from '../../../src/api/backups/restore-json.ts'
+import { tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
+import { BACKUPS } from '../../../src/api/settings/backups.ts'
+import type { SeededRandom } from '../../../src/lib/random.ts'
+import { formatTime, parseTime } from '../../../src/lib/time/clock.ts'
+import { lastStates } from '../../../src/manager/backups/last-states.ts'
+import { recoveredState } from '../../../src/manager/backups/recovered-state.ts'
+import { backupOf, repositoryOf, requireRepository } from '../../../src/manager/backups/repository.ts'
+import { restoreVolumes, stopRestore } from '../../../src/manager/control/backups/restore.ts'
+import { requestRun } from '../../../src/manager/control/backups/runs.ts'
+import { setRepository } from '../../../src/manager/control/backups/set-repository.ts'
+import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
+import { Store } from '../../../src/manager/store/store.ts'
+import { type StoreView, updateTo } from '../../../src/manager/store/types.ts'
+import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
+import type { Formation } from '../users/cluster-formation.ts'
+import type { Operation } from '../users/cluster-operator.ts'
+import { BackupWatch } from './backup-watch.ts'
+import type { DataCommands } from './data-commands.ts'
+
+const DAY_MS = 24 * 3_600_000
+const FAULT_MS = 15_000
+/** how often the operator asks for the last backup again */
+const ASK_EVERY_MS = 20_000
+const ACCESS = { address: '/mnt/backups', password: 'secret', environment: {} }
+/** well-formed; the simulator does not encrypt */
+const KEYS = {
+  recipient: 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p',
+  sealedIdentity: '-----BEGIN AGE ENCRYPTED FILE-----\nAAAA\n-----END AGE ENCRYPTED FILE-----\n',
+}
+
+export class BackupOperator {
+  readonly #cluster: SimulatedCluster
+  readonly #formation: Formation
+  readonly #commands: DataCommands
+  readonly #random: SeededRandom
+  readonly #watch: BackupWatch
+  /** the ids of the runs that were asked for after the faults */
+  readonly #lastRuns = new Set<string>()
+  #askedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: Formation & { readonly commands: DataCommands }) {
+    const { cluster, commands, random } = options
+    this.#cluster = cluster
+    this.#formation = options
+    this.#commands = commands
+    this.#random = random
+    this.#watch = new BackupWatch(cluster, commands.checker)
+    const { repository, clock } = cluster
+    repository.isAppendOnly = random.float() < 0.15
+    const longAgoMs = clock.wallMs() - 900 * DAY_MS
+    repository.add(['nightly'], longAgoMs)
+    repository.add(
+      tagsOf({ clusterId: 'other', writer: 'other', runId: 'r', number: 1 }, { kind: 'state', uses: [] }),
+      longAgoMs,
+    )
+  }
+
+  operate(): void {
+    const view = this.#cluster.leader()?.manager?.store
+    if (!view) return
+    const drawn = this.#random.float()
+    if (!repositoryOf(view) || drawn < 0.02) this.#give(this.#init())
+    else if (drawn < 0.45) this.#give(this.#commands.command('backup run', '', requestRun))
+    else if (drawn < 0.65) this.#restore(view)
+    else if (drawn < 0.87) this.#age()
+    else this.#disturb()
+  }
+
+  /** The state with which `backup recover` begins; undefined if the repository has none. */
+  recoveredState(): BackupState | undefined {
+    const { repository, clock } = this.#cluster
+    const listed = this.#watch.snapshots()
+    const [snapshot] = lastStates(
+      listed.filter((one) => one.kind === 'state').filter((one) => one.clusterId !== 'other'),
+    )
+    if (!snapshot) return undefined
+    const { index, objects } = deserialize(repository.content(snapshot.id).files![STATE_FILE]!) as BackupState
+    const view = new Store()
+    view.restore(index, objects)
+    const { access } = requireRepository(view)
+    const given = { snapshot, listed, access, isRehearsal: false, wallMs: clock.wallMs(), random: this.#random }
+    const state = recoveredState(view, given)
+    const recovered = new Store()
+    recovered.restore(state.index, state.objects)
+    this.#watch.look(recovered)
+    return state
+  }
+
+  /** Asks for a backup once all else has converged. Returns what the operator still waits for. */
+  follow(isSettled: boolean): readonly string[] {
+    const { machines, clock } = this.#cluster
+    const view = this.#cluster.leader()?.manager?.store
+    if (!view) return []
+    const restoring = view.list('volume').filter(({ restore }) => restore)
+    const open = [
+      ...restoring.map(({ spec, problem }) => `${spec.Name} is still being restored: ${problem?.message}`),
+      ...machines.flatMap(({ host, volumes }) =>
+        volumes.isPaused && !hasCopies(view) ? `${host} pauses containers` : [],
+      ),
+    ]
+    const { run, failure } = repositoryOf(view) ?? {}
+    const failures = view
+      .list('volume')
+      .flatMap((volume) => (volume.presence === 'present' && backupOf(view, volume)?.failure?.message) || [])
+    if (run?.endedAt && this.#lastRuns.has(run.id) && !failure && failures.length === 0) return open
+    if (isSettled && run?.endedAt !== '' && clock.nowMs() - this.#askedMs > ASK_EVERY_MS) {
+      this.#askedMs = clock.nowMs()
+      const ask = this.#commands.command('backup run', '', async (context) =>
+        this.#lastRuns.add(await requestRun(context)),
+      )
+      this.#give(repositoryOf(view) ? ask : this.#init())
+    }
+    return [...open, `no backup has succeeded: ${[failure?.message, ...failures].join(', ')} ${JSON.stringify(run)}`]
+  }
+
+  #init(): Operation {
+    return this.#commands.command('backup init', '', async (context) => {
+      await setRepository(context, { Access: ACCESS, Keys: KEYS })
+      await proposeCurrent(context, (view) => {
+        const cluster = view.cluster()!
+        const Labels = { ...cluster.spec.Labels, [BACKUPS.history.label]: 'days=2' }
+        return [updateTo({ ...cluster, spec: { ...cluster.spec, Labels } })]
+      })
+    })
+  }
+
+  #restore(view: StoreView): void {
+    const random = this.#random
+    const snapshots = this.#watch.snapshots().filter((one) => one.kind === 'volume')
+    const snapshot = snapshots[random.below(snapshots.length)]
+    const running = view.list('volume').find(({ restore }) => restore && !restore.isForLoss)
+    if (running && random.float() < 0.3) {
+      const { Name } = running.spec
+      this.#give(this.#commands.command('backup restore --stop', Name, (context) => stopRestore(context, { Name })))
+      return
+    }
+    if (!snapshot) return
+    const variants = [{}, { Force: true }, { Snapshot: snapshot.id }, { At: formatTime(snapshot.timeMs) }]
+    const beside = { Snapshot: snapshot.id, To: `beside${random.below(100)}` }
+    const request: RestoreRequest = { Name: snapshot.name, ...(variants[random.below(5)] ?? beside) }
+    const subject = JSON.stringify(request)
+    this.#give(this.#commands.command('backup restore', subject, (context) => restoreVolumes(context, request)))
+  }
+
+  /** Makes all snapshots older, because days would take too long. */
+  #age(): void {
+    const { snapshots } = this.#cluster.repository
+    const byMs = Math.round((1 + 2 * this.#random.float()) * DAY_MS)
+    for (const [id, one] of snapshots) snapshots.set(id, { ...one, time: formatTime(parseTime(one.time) - byMs) })
+    this.#cluster.trace('', `the snapshots are ${(byMs / DAY_MS).toFixed(1)} days older`)
+  }
+
+  #disturb(): void {
+    const cluster = this.#cluster
+    const { repository, clock } = cluster
+    const fault = (['down', 'full', 'slow', undefined] as const)[this.#random.below(4)]
+    const lockId = repository.newId()
+    if (fault) repository.fault = fault
+    else repository.locks.set(lockId, { host: 'laptop', isExclusive: repository.locks.size === 0, isAlive: true })
+    cluster.trace('', `the store is ${fault ?? 'locked'}`)
+    clock.setTimer(this.#random.float() * FAULT_MS, () => {
+      repository.fault = undefined
+      repository.locks.delete(lockId)
+    })
+  }
+
+  #give({ text, perform }: Operation): void {
+    const { requests } = this.#formation
+    const leader = this.#cluster.leader()
+    if (leader) void requests.track(leader, text, () => perform(requests.contextOf(leader)))
+  }
+}
+
+/** Copies pause containers too, again and again. */
+function hasCopies(view: StoreView): boolean {
+  return view.list('volume').some(({ copies, problem }) => copies.length > 0 || problem?.action === 'copy')
+}
