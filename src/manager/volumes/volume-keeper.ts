@@ -30,7 +30,7 @@ const RETRY_MS = 1_000
 /** The key for the decisions that concern several groups (restore-step.ts). */
 const RESTORES = '/restores'
 /** How often a waiting restore looks again, because no event says that a node has room or that a job has ended. */
-const RESTORES_EVERY_MS = 1_000
+const RESTORES_EVERY_MS = 5_000
 const MAX_INTERRUPTIONS = 5
 /**
  * Temporary errors, after which a job is retried without recording a failure. A node without a session will soon reconnect or be marked
@@ -76,6 +76,7 @@ export class VolumeKeeper implements Controller {
   /** Ids of the volumes that are related to another volume of the same name, so that it must be decided which is valid (lines.ts). */
   readonly #related = new Set<string>()
   readonly #interruptions = new Map<string, number>()
+  #hasRestores = false
   #wake: (key: string) => void = () => {}
 
   constructor(options: KeeperOptions) {
@@ -109,6 +110,7 @@ export class VolumeKeeper implements Controller {
 
   *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
     const object = next ?? old
+    if (object?.kind === 'node' && this.#hasRestores) yield RESTORES
     if (object?.kind === 'volume') {
       yield object.id
       if (object.restore) yield RESTORES
@@ -137,8 +139,8 @@ export class VolumeKeeper implements Controller {
 
   reconcile(view: StoreView, id: string, context: ReconcileContext): Decision {
     if (id === RESTORES) {
-      const isOpen = view.list('volume').some(({ restore }) => restore)
-      return isOpen
+      this.#hasRestores = view.list('volume').some(({ restore }) => restore)
+      return this.#hasRestores
         ? { transactions: advanceRestores(view, context), requeueAtMs: context.nowMs + RESTORES_EVERY_MS }
         : NOTHING
     }

@@ -1,5 +1,6 @@
 // Begins and stops restores. A request only writes the volumes' records; manager/volumes/restore-step.ts does the rest.
 
+import { migratedSince } from '../../backups/migrated-since.ts'
 import type { RestoreJson, RestoreRequest, RestoreStopJson } from '../../../api/backups/restore-json.ts'
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -151,7 +152,7 @@ function planRestore(
   const { view, clock, objectId, rights = ADMIN } = context
   const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
   const choice = chooseSnapshots(view, readable, wanted)
-  const { notes } = choice
+  const notes = [...choice.notes, ...(To ? [] : new Set(choice.matches.flatMap((match) => migrationNote(view, match))))]
   if (choice.matches.length > MAX_VOLUMES)
     throw refusal(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,
@@ -186,6 +187,15 @@ function planRestore(
     return updated(volume, { restore, problem: undefined })
   })
   return { state: 'begun', matches, changes, notes }
+}
+
+/** Warns that the data is older than a migration, which the stack's services may rely on. */
+function migrationNote(view: StoreView, { snapshot, volume }: Match): readonly string[] {
+  const later = view.releasesOf(snapshot.stack).find(({ meta }) => parseTime(meta.createdAt) > snapshot.timeMs)
+  const migration = volume && later && migratedSince(view, volume, later.baseIndex)
+  return migration
+    ? [`The migration ${migration} has run since, and does not run again: \`swarmctl stack history ${snapshot.stack}\` shows the release that fits the data.`]
+    : []
 }
 
 /** The proposer checks each write. This also refuses a restore that would be incomplete for a restricted caller, and a dry run. */
