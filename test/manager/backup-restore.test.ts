@@ -1,6 +1,7 @@
 // Restores from the repository, on the real store and controllers.
 
 import t, { type Test } from 'tap'
+import type { Release } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
@@ -17,6 +18,7 @@ import { updateTo } from '../../src/manager/store/types.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { withRestore } from '../../src/manager/volumes/restores.ts'
 import { surveyCopies } from '../../src/manager/volumes/survey-copies.ts'
+import { UNSTORED } from '../support/objects.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import { places, record, waitText } from './support/volume-cluster.ts'
 
@@ -166,6 +168,17 @@ t.test('a failure on one node leaves all services of the stack on their data', a
   }
   await r.restore({ Name: 'shop' })
   t.same([await places(c, 'shop_db'), r.marks('n1', 'shop_data')], ['n1 n2', 'a@n1 b@n1 late@n1'])
+})
+
+t.test('the answer warns of a migration that is newer than the data', async (t) => {
+  const { r, c, between } = await start(t)
+  const steps = [{ service: 'shop_db', action: 'update', state: 'done', runsPreStart: true }]
+  const fields = { stack: 'shop', number: 1, cause: 'deploy', state: 'succeeded', revisionIds: [], steps }
+  const release = { kind: 'release', id: 'r1', meta: UNSTORED, baseIndex: c.store.index, ...fields }
+  await c.write([{ kind: 'create', object: release as unknown as Release }])
+  t.match((await r.begin({ Name: 'shop', At: between, DryRun: true })).Notes, [/^The migration shop_db has run since/])
+  await r.backUp('c')
+  t.same((await r.begin({ Name: 'shop', DryRun: true })).Notes, [])
 })
 
 t.test('a restore survives a new leader and its node’s absence at each command', async (t) => {

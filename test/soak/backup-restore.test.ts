@@ -122,6 +122,7 @@ async function restored(id: string): Promise<void> {
 t.test('a dropped table comes back, a second call changes nothing, and `volume use` undoes it', LONG, async (t) => {
   await dropTable()
   t.match(await lab.refusal('backup restore shop_data --at 1d'), /shop_data has no backup from .* its oldest is from/)
+  t.match(await lab.swarmctl('backup restore --dry-run --stack shop'), /^(n3\/shop_\w+ gets the snapshot .*\n){2}$/)
   const output = await lab.swarmctl('backup restore shop_data --at', '1 second ago')
   t.comment(output)
   t.match(output, /^n3\/shop_data gets the snapshot [0-9a-f]{8} of \d{4}-/)

@@ -1,6 +1,5 @@
 // Begins and stops restores. A request only writes the volumes' records; manager/volumes/restore-step.ts does the rest.
 
-import { migratedSince } from '../../backups/migrated-since.ts'
 import type { RestoreJson, RestoreRequest, RestoreStopJson } from '../../../api/backups/restore-json.ts'
 import { isVolumeName } from '../../../api/data-mounts.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -15,6 +14,7 @@ import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { chooseSnapshots, isNamed, labelOf, type Wanted } from '../../backups/choose-snapshots.ts'
 import { listSnapshots } from '../../backups/list-snapshots.ts'
 import { type Match, stacksOf, type VolumeSnapshot } from '../../backups/match-snapshots.ts'
+import { migratedSince } from '../../backups/migrated-since.ts'
 import { requireRepository } from '../../backups/repository.ts'
 import { ageMs } from '../../loop/waits.ts'
 import { settingViolations } from '../../rbac/rules/label-rules.ts'
@@ -194,7 +194,9 @@ function migrationNote(view: StoreView, { snapshot, volume }: Match): readonly s
   const later = view.releasesOf(snapshot.stack).find(({ meta }) => parseTime(meta.createdAt) > snapshot.timeMs)
   const migration = volume && later && migratedSince(view, volume, later.baseIndex)
   return migration
-    ? [`The migration ${migration} has run since, and does not run again: \`swarmctl stack history ${snapshot.stack}\` shows the release that fits the data.`]
+    ? [
+        `The migration ${migration} has run since, and does not run again: \`swarmctl stack history ${snapshot.stack}\` shows the release that fits the data.`,
+      ]
     : []
 }
 
