@@ -143,7 +143,11 @@ export async function startS3Store(place: Place, folder: string): Promise<Backup
   const credentials = [{ accessKey: S3_KEYS.AWS_ACCESS_KEY_ID, secretKey: S3_KEYS.AWS_SECRET_ACCESS_KEY }]
   const actions = ['Admin', 'Read', 'Write', 'List']
   writeFileSync(at('s3.json'), JSON.stringify({ identities: [{ name: 'lab', credentials, actions }] }))
+  // SeaweedFS's parts talk through sockets with fixed names in /tmp, so two servers would mix their data. The folder may lie in /tmp too.
+  const ownTmp = `cd "$0"; exec 3<"$1"; shift; mount -t tmpfs tmpfs /tmp
+    mkdir -p "$0"; mount --no-canonicalize --bind . "$0"; exec /proc/self/fd/3 "$@"`
   const argv = [
+    ...['sh', '-ec', ownTmp, folder],
     ...[WEED, 'server', `-dir=${at('data')}`, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false'],
     ...['-master.peers=none', '-master.volumeSizeLimitMB=1024', '-volume.max=32', '-volume.minFreeSpace=0'],
     ...['-s3', `-s3.ip.bind=${host}`, `-s3.config=${at('s3.json')}`, '-s3.port.iceberg=0'],
