@@ -7,8 +7,8 @@ import { isShownOutput, tutorialSteps } from './support/tutorial.ts'
 t.test('every prompt, stack file and power switch of the page becomes a step', async (t) => {
   const page = readFileSync('docs/guides/tutorial.md', 'utf8')
   const steps = tutorialSteps(page)
-  t.equal(steps.length, page.match(/^(?:n\d\$ |```yaml|<!-- )/gm)?.length)
-  t.match(steps[0], { host: 'n1', line: 'swarmctl swarm init', output: /^Swarm initialized.*\n…\n$/ })
+  t.equal(steps.length, page.match(/^(?:laptop\$ |```yaml|<!-- )/gm)?.length)
+  t.match(steps[0], { line: /^swarmctl cluster create prod/, output: /^Checking 3 hosts\n[^$]*n3\n$/ })
 })
 
 t.test('an output may differ in ids, times and the lines that the page leaves out, and in nothing else', async (t) => {

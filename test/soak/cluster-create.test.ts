@@ -30,11 +30,12 @@ services:
 const CREATE = ['cluster', 'create', 'prod', 'root@n1', 'deploy@n2', 'root@n3']
 
 t.setTimeout(3_600_000)
-const name = `${process.env.SWARMCTL_E2E_NAME ?? 'soak'}-cc`
+const name = 'clustercreate'
+const folder = t.testdir({ 'compose.yaml': SHOP })
+const packageFile = join(folder, 'swarmctl.deb')
 const byHandSeconds = await installByHand()
 const lab = await DebianLab.up({ name, count: 4, engine: false })
 t.teardown(() => lab.down())
-const folder = t.testdir({ 'compose.yaml': SHOP })
 
 const on = (machine: string, script: string): Promise<string> =>
   must(lab.machine(machine).execArgv(['sh', '-ec', script]))
@@ -57,6 +58,7 @@ async function installByHand(): Promise<number> {
   await must([join(projectRoot, 'scripts/package.sh'), '--quick', process.arch === 'x64' ? 'amd64' : 'arm64'], LONG)
   const packages = join(projectRoot, 'dist/packages')
   const input = readFileSync(join(packages, readdirSync(packages).find((file) => file.endsWith('.deb'))!))
+  writeFileSync(packageFile, input)
   const bare = await DebianLab.up({ name, engine: false })
   try {
     const script =
@@ -152,6 +154,7 @@ t.test('two commands lead from nothing to a site with HTTPS', async (t) => {
     t.ok(await waitFor('the site answers', async () => (await visit()) === 'Hello', WAIT_MS), address)
   }
   t.same(await nodes(), ['n1 Ready manager', 'n2 Ready manager', 'n3 Ready manager'])
+  t.match(await swarmctl('info', '--format', '{{json .Swarm.Cluster.Spec.Labels}}'), '"io.swarmctl-cluster.name":"prod"')
   t.notMatch(await swarmctl(...CREATE), /install|join|start/, 'a second run has nothing to do')
   t.match(await lab.swarmctl(['cluster', 'create', 'other', 'root@n4', 'root@n1']), {
     stderr: /a node of the cluster prod/,
@@ -178,7 +181,7 @@ t.test('a host behind a jump host, with a noisy shell and a password for sudo, i
     echo 'Banner /etc/issue' >/etc/ssh/sshd_config.d/banner.conf
     systemctl restart ssh`,
   )
-  const add = ['cluster', 'add', '--role', 'manager', 'far']
+  const add = ['cluster', 'add', '--role', 'manager', '--package', packageFile, 'far']
   t.match(await lab.swarmctl(add, { input: 'wrong\n' }), { code: 1, stderr: /far: sudo failed/ })
   await killAt(/far: install/, add, () =>
     waitFor('dpkg runs', () => on('n4', 'grep Unpacking /var/cache/swarmctl/install.log'), WAIT_MS),

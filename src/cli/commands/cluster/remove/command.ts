@@ -5,7 +5,7 @@ import { poll } from '../../../../lib/async/poll.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import type { Command, Context } from '../../../command.ts'
 import { type ApiClient, restrictedRole } from '../../../docker/client.ts'
-import { CliError } from '../../../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { type Flags, switchType } from '../../../line/flags.ts'
 import { followDrain } from '../../node-drain.ts'
 import { retire } from '../../retirement-wait.ts'
@@ -21,6 +21,7 @@ import { findNode, isReachable, otherManagers, planRemoval, type RemovalStep } f
 const POLL_MS = 200
 const SETTLE_MS = 120_000
 const INTERRUPTED = 130
+const NOT_TOLD = 'Its machine was not told. If it still exists, run "swarmctl swarm leave --force" there.\n'
 
 const TEXTS: Readonly<Record<RemovalStep, string>> = {
   drain: 'move its tasks and volumes to other nodes',
@@ -68,7 +69,7 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
   }
   context.stdout.write(`Node ${name} is removed.\n`)
   if (failure && failure.kind !== 'other-machine') {
-    context.stderr.write('Its machine was not told. If it still exists, run "swarmctl swarm leave --force" there.\n')
+    context.stderr.write(NOT_TOLD)
   }
 }
 
@@ -155,7 +156,11 @@ async function leave(target: Target): Promise<void> {
   const host = shell!.client()
   const path = '/swarm/leave'
   // A node that is down hears nothing of its demotion, and cannot ask about its volumes. The drain has done that for it.
-  if (node.Status?.State === 'down') return void (await host.text('POST', path, { query: { force: '1' } }))
+  if (node.Status?.State === 'down') {
+    const answer = await host.text('POST', path, { query: { force: '1' } }).catch(ignoreCliError)
+    if (answer === undefined) context.stderr.write(NOT_TOLD)
+    return
+  }
   await until(target, 'is still a manager', async () => {
     const { Swarm } = await persist(context.clock, () => host.json<InfoJson>('GET', '/info'))
     return Swarm?.LocalNodeState === 'active' && !Swarm.ControlAvailable
