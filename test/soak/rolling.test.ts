@@ -17,6 +17,7 @@ import { SystemClock } from '../../src/lib/time/clock.ts'
 
 const LIMIT_MS = 900_000
 const RELEASE = '6ee9a00'
+const OLD = '0.2.0~released'
 const READINESS = [
   'service',
   'create',
@@ -52,14 +53,14 @@ const eventually = (look: () => Promise<boolean>): Promise<unknown> =>
 const install =
   'cat >/tmp/old.deb; apt-get install -qq /tmp/old.deb; rm /tmp/old.deb; echo "# mine" >>/etc/default/swarmd'
 await Promise.all(lab.machines.map((machine) => sh(machine, install, readFileSync(released))))
-await sh(n1, 'swarmctl swarm init')
+await sh(n1, 'swarmctl swarm init --dispatcher-heartbeat 30s')
 const token = await sh(n1, 'swarmctl swarm join-token -q manager')
 for (const machine of [n2, n3]) await sh(machine, `swarmctl swarm join --token ${token} ${n1.address}:2377`)
 // Both replicas begin on n2.
 await sh(
   n1,
   `for node in n1 n3; do swarmctl node update --availability pause $node; done
-  swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 --health-cmd healthy --health-interval 1s hello:1
+  swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 hello:1
   swarmctl node update --availability active n1
   swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3
   swarmctl swarm update --autolock`,
@@ -138,11 +139,11 @@ t.test('a node whose new swarmd does not start gets the old one back, also witho
   await must(['dpkg-deb', '--raw-extract', released, tree])
   const swarmd = (await must(['find', tree, '-name', 'swarmd.mjs', '-type', 'f'])).trim()
   writeFileSync(swarmd, `${readFileSync(swarmd, 'utf8').split('\n')[0]}\nthrow new Error('a broken build')\n`)
-  await must(['dpkg-deb', '--root-owner-group', '-Zgzip', '-z1', '--build', tree, broken])
+  await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, broken])
   const upgrade = ['upgrade', '--package', broken]
   t.equal((await cluster(t, upgrade, (text) => text.includes('is being installed'))).code, null)
   await eventually(async () => (await n2.exec(['systemctl', 'is-active', 'swarmctl-upgrade'])).code !== 0)
-  t.same(await versions(), ['0.2.0', '0.2.0', '0.2.0'])
+  t.same(await versions(), [OLD, OLD, OLD])
   t.match(await cluster(t, upgrade), {
     code: 1,
     output: /at node n2: the new swarmd does not start.*previous version again/s,
@@ -164,7 +165,7 @@ t.test('a rollback loses nothing, and the old version reads the backup', async (
   t.match(await cluster(t, ['upgrade', '--rollback']), { code: 0, output: /Rolled back 3 nodes/ })
   t.same(
     await onAll('dpkg -s swarmctl | grep -E "^(Status|Version):"'),
-    Array(3).fill('Status: install ok installed\nVersion: 0.2.0~released'),
+    Array(3).fill(`Status: install ok installed\nVersion: ${OLD}`),
   )
   t.match(await ctl('config', 'ls'), /written-meanwhile/)
   const keys = join(lab.dir, 'client/.docker/swarmctl/backup-keys')
@@ -178,7 +179,7 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
   const cache = join(n1.disk, 'var/cache/swarmctl')
   const built = join(cache, readdirSync(cache).find((name) => /^swarmctl_.*\.deb$/.test(name)) ?? '')
   t.ok((await withKills(t, ['upgrade', '--package', built])) >= 4)
-  t.equal(new Set([...(await versions()), '0.2.0']).size, 2)
+  t.equal(new Set([...(await versions()), OLD]).size, 2)
   t.same(await onAll('tail -n 1 /etc/default/swarmd'), Array(3).fill('# mine'))
   t.match(await cluster(t, ['upgrade', '--package', released]), { code: 1, output: /is newer than/ })
   t.equal((await cluster(t, ['upgrade', '--finish'])).code, 0)

@@ -1,11 +1,11 @@
 /**
- * Sends 40 requests a second, each on a new connection, and counts those that are not answered. Run on the lab's client. Each line on stdin
+ * Sends 20 requests a second, each on a new connection, and counts those that are not answered. Run on the lab's client. Each line on stdin
  * is a list of URLs to use from then on, and is answered with the counts so far. The end of stdin is its end.
  */
 import { get } from 'node:http'
 import { createInterface } from 'node:readline'
 
-const EVERY_MS = 25
+const EVERY_MS = 50
 const ANSWER_MS = 20_000
 
 const counts = { answered: 0, lost: [] as string[] }

@@ -164,7 +164,7 @@ export class Fleet {
     return nodes
   }
 
-  /** Makes the backup, unless an interrupted run has made it, and changes node after node. @throws {CliError} */
+  /** Makes the backup, unless an interrupted run is in the middle of a node, and changes node after node. @throws {CliError} */
   async roll(work: HostWork, { ownNodeId, ...hold }: RollOptions): Promise<void> {
     const [context, flags, kind] = [this.#context, this.#flags, this.#kind]
     const { swarm } = this.state
@@ -172,7 +172,7 @@ export class Fleet {
     const { UnlockKey } = swarm.Spec.EncryptionConfig?.AutoLockManagers
       ? await client.json<{ readonly UnlockKey: string }>('GET', '/swarm/unlockkey')
       : { UnlockKey: '' }
-    if (!this.interrupted) {
+    if (!this.interrupted?.turn) {
       const managers = this.#managerShells()
       this.say(`Backup: ${await firstBackup(context, { swarm, kind, stamp: this.stamp, managers })}`)
     }

@@ -39,7 +39,7 @@ if dpkg-query -S "$(command -v swarmd)" >/dev/null 2>&1; then
   for script in preinst postinst prerm postrm; do
     [ ! -f /var/lib/dpkg/info/swarmctl.$script ] || cp /var/lib/dpkg/info/swarmctl.$script "$dir/tree/DEBIAN/$script"
   done
-  dpkg-deb --root-owner-group -Zgzip -z1 --build "$dir/tree" "$dir/packing"
+  dpkg-deb --root-owner-group -Znone --build "$dir/tree" "$dir/packing"
   rm -rf "$dir/tree"
 else
   name=$name.tar
@@ -127,10 +127,11 @@ export function needsReboot(onlyIfRequired: boolean): string {
 export function lookScript(needs: string): string {
   return `${needs}
 ! systemctl is-active --quiet ${UNIT} || { echo installing; exit; }
-if needs_change; then echo needed; else echo unneeded; fi
+if needs_change; then need=needed; else need=unneeded; fi
+echo $need
 cat /proc/sys/kernel/random/boot_id
 echo "$(membership)"
-echo "$(swarmd --version 2>/dev/null | awk '{ print $NF }')"
+echo "$([ $need = needed ] || swarmd --version 2>/dev/null | awk '{ print $NF }')"
 cat "\${dir:-/nonexistent}/failure" 2>/dev/null || :`
 }
 

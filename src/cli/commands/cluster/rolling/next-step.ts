@@ -15,7 +15,7 @@ export interface SeenHost {
   readonly needsChange: boolean
   /** `LocalNodeState` of its swarmd; '' if that does not answer */
   readonly membership: string
-  /** the version of the installed swarmd */
+  /** the version of the installed swarmd; '' while `needsChange` */
   readonly version: string
   /** why the last installation has failed; '' if none has */
   readonly failure: string
@@ -136,7 +136,7 @@ function afterChange({ rollout, cluster, attempts }: Situation, nodeId: string, 
 /** The swarmd of release 0.3.0 calls itself 0.2.0, and newer managers correct that. */
 function reportsVersion({ Description }: NodeJson, version: string): boolean {
   const reported = Description?.SwarmdVersion ?? version
-  return reported === version || (reported === '0.3.0' && version === '0.2.0')
+  return version === '' || reported === version || (reported === '0.3.0' && version === '0.2.0')
 }
 
 function wait(on: 'node' | 'cluster', reasons: readonly string[]): Step {

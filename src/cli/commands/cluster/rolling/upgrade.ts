@@ -21,7 +21,7 @@ import * as scripts from './host-scripts.ts'
 import { COMMANDS, WAIT_MS } from './rollout-run.ts'
 
 /** for the new package, its unpacked files, and the old package */
-const FREE_MIB = 600
+const FREE_MIB = 800
 const POLL_MS = 500
 
 async function run(context: Context, flags: Flags): Promise<void> {
