@@ -28,6 +28,7 @@ import type { ProblemFacts } from './problems/problem.ts'
 import { AcmeOrders } from './proxy/acme-orders.ts'
 import { RenewalWatch } from './proxy/renewal-watch.ts'
 import { AnswerWatch } from './releases/answer-watch.ts'
+import { isRehearsal } from './store/is-rehearsal.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
 import { Surveyor } from './volumes/surveyor.ts'
@@ -113,7 +114,8 @@ export class Leadership {
     const subscribe = (listener: Parameters<Store['subscribe']>[0]) => store.subscribe(listener)
     const shared = { view: store, subscribe, proposer, clock, random, log }
     this.#allocator = new Allocator()
-    const web = acme ? [new AcmeOrders({ ...shared, acme }), new RenewalWatch({ ...shared, acme })] : []
+    const web =
+      acme && !isRehearsal(store) ? [new AcmeOrders({ ...shared, acme }), new RenewalWatch({ ...shared, acme })] : []
     const commands = new NodeCommands(
       (nodeId, command) => dispatcher.tunnel(nodeId, undefined, { kind: 'volume', order: command }),
       clock,
@@ -149,7 +151,7 @@ export class Leadership {
       // `readIndex` also succeeds on a follower, which asks the new leader. So check the term too.
       return this.#term === term
     }
-    return send ? [new Notifier({ ...shared, send, problems, stillLeads })] : []
+    return send && !isRehearsal(store) ? [new Notifier({ ...shared, send, problems, stillLeads })] : []
   }
 
   async #watch(scope: Scope, onFailure: (error: unknown) => void): Promise<void> {

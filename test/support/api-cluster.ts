@@ -110,7 +110,7 @@ export class ApiCluster implements ClusterAccess {
     return { commands, links, surveyor, keeper: new VolumeKeeper({ ...options, links, surveyor }) }
   }
 
-  restic(): never {
+  restic(): ReturnType<ClusterAccess['restic']> {
     throw new Error('these tests run no restic')
   }
 

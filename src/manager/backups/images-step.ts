@@ -4,6 +4,7 @@ import type { StoredImage } from '../../api/backup/recovery.ts'
 import { withVariantNames } from '../../api/images/built-image.ts'
 import type { FoundImage } from '../../api/images/commands.ts'
 import type { Node } from '../../api/objects.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
@@ -17,6 +18,8 @@ import { usedImages } from './used-images.ts'
 
 /** The tags of a state's snapshot name each image, and their number is limited. */
 const MAX_IMAGES = 1_000
+/** An engine that hangs must not keep the run from storing the state. */
+const FIND_WITHIN_MS = 120_000
 
 export async function imagesStep(context: StepContext): Promise<string> {
   const { view, repository, signal } = context
@@ -70,11 +73,15 @@ async function holdersOf(context: StepContext, names: readonly string[]): Promis
 }
 
 async function imagesOn(
-  { commands, signal }: StepContext,
+  { commands, clock, signal }: StepContext,
   node: Node,
   names: readonly string[],
 ): Promise<readonly FoundImage[]> {
-  const answer = await commands.call(node.id, { kind: 'find-images', names }, signal)
+  const answer = await withinTime(clock, FIND_WITHIN_MS, signal, (limited) =>
+    commands.call(node.id, { kind: 'find-images', names }, limited).catch((error: unknown) => {
+      throw limited.aborted && !signal.aborted ? new CodedError('STREAM_TIMEOUT', 'its engine does not answer') : error
+    }),
+  )
   const asked = new Set(names)
   return (Array.isArray(answer) ? answer : []).flatMap((value: unknown) => {
     const { name, id, fingerprint, isPulled } = (value ?? {}) as Readonly<Record<keyof FoundImage, unknown>>

@@ -17,7 +17,7 @@ import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
 import type { RestoreRequest } from '../../../membership-requests.ts'
 import type { MembershipAccess, ResticAccess } from '../../cluster-access.ts'
 import { engineImage } from '../../engine/image-store.ts'
-import { type ClusterState, isFree, requireManager } from '../../node-state.ts'
+import { type ClusterState, isFree, LOCKED, requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { loadStoredImage } from '../images/stored-image.ts'
 import { refuseEnginesSwarm } from '../swarm/swarm-routes.ts'
@@ -43,6 +43,8 @@ const INTERRUPTIONS: ReadonlySet<string> = new Set(['REPOSITORY_UNREACHABLE', 'E
 /** @throws {CodedError} CONFLICT on a node of another cluster; the errors of restic, `newestState` and `MembershipAccess.restore` */
 export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
   const { server, state, access, isRehearsal, signal } = options
+  // A manager that has just started has not applied its log yet.
+  if (state().kind === 'manager') await server.cluster.readIndex()
   const earlier = isFree(state()) ? undefined : recoveredView(state(), isRehearsal)
   if (!earlier) await refuseEnginesSwarm(server.engine)
   const { id, sshHostKeys } = await server.cluster.restic().open({ kind: 'open-repository', access }, signal)
@@ -69,6 +71,9 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
 
 /** The store of a cluster that an earlier request of the same kind has made. */
 function recoveredView(state: ClusterState, isRehearsal: boolean): StoreView {
+  if (state.kind === 'locked') throw new CodedError('CONFLICT', LOCKED)
+  if (state.kind === 'worker' && state.managers.some(({ nodeId }) => nodeId === state.nodeId))
+    throw new CodedError('CONFLICT', 'this machine is a manager that is still starting: repeat the command in a moment')
   const recovery = state.kind === 'manager' && repositoryOf(state.view)?.recovery
   if (!recovery) throw inCluster()
   if (recovery.isRehearsal === isRehearsal) return state.view
