@@ -56,7 +56,7 @@ for (const [name, files] of [
   ['one', 1],
 ] as const) {
   t.test(`${MIB} MiB in ${files} files`, { timeout: 1_200_000 }, async (t) => {
-    const flags = `--name ${name} --no-resolve-image --init --constraint node.hostname==n2 --mount src=${name},dst=/data`
+    const flags = `--name ${name} --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==n2 --mount src=${name},dst=/data`
     await lab.swarmctl(`service create --quiet ${flags} busybox sh -c`, 'while sleep 1; do echo >>/data/log; done')
     const data = volumeDirectory(n2, name)
     await shell(n2, `cd ${data}; head -c ${MIB}M /dev/urandom | split -a 4 -d -b ${MIB / files}M - f; sync -f .`)

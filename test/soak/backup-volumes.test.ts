@@ -28,7 +28,7 @@ const isStoring = async (): Promise<boolean> => (await n2.exec(['pgrep', '--exac
 
 async function createOnN2(name: string, mounts: readonly string[], script: string): Promise<void> {
   const flags = mounts.flatMap((mount) => ['--mount', mount])
-  const create = `service create --quiet --name ${name} --no-resolve-image --init --constraint node.hostname==n2`
+  const create = `service create --quiet --name ${name} --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==n2`
   await lab.swarmctl(create, ...flags, 'busybox', 'sh', '-c', script)
 }
 

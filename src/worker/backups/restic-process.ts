@@ -1,7 +1,7 @@
 // Runs restic once. It dies with swarmd, gives way to services, and is stopped if its store hangs or keeps failing.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { readFile } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { finished, type Readable, type Writable } from 'node:stream'
 import { realClock } from '../../lib/time/awake-clock.ts'
@@ -130,9 +130,21 @@ async function untilStalled(
     ) {
       last = now ?? last
       idleMs = -WATCH_EVERY_MS
-    }
+    } else if (await wantsProcessor(pid)) idleMs -= WATCH_EVERY_MS
   }
   return true
+}
+
+/** On a busy machine, its low priority can keep restic from making progress. That is not the store's fault. */
+async function wantsProcessor(pid: number | undefined): Promise<boolean> {
+  const threads = await readdir(`/proc/${pid}/task`).catch(() => [])
+  return (await Promise.all(threads.map((id) => statOf(`${pid}/task/${id}`)))).some(([state]) => state === 'R')
+}
+
+/** The fields of a process's `stat` from its state on; none if it has ended. */
+async function statOf(path: string): Promise<readonly string[]> {
+  const stat = await readFile(`/proc/${path}/stat`, 'utf8').catch(() => '')
+  return stat === '' ? [] : stat.slice(stat.lastIndexOf(')') + 2).split(' ')
 }
 
 interface Work {
@@ -144,11 +156,9 @@ interface Work {
 
 /** What a process has done so far; undefined if it has ended. */
 async function workOf(pid: number | undefined): Promise<Work | undefined> {
-  const [io = '', stat = ''] = await Promise.all(
-    ['io', 'stat'].map((name) => readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '')),
-  )
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  if (stat === '') return undefined
+  const io = await readFile(`/proc/${pid}/io`, 'utf8').catch(() => '')
+  const fields = await statOf(String(pid))
+  if (fields.length === 0) return undefined
   const [readBytes = 0, writtenBytes = 0] = [...io.matchAll(/^[rw]char: (\d+)/gm)].map(([, count]) => Number(count))
   return { bytes: readBytes + writtenBytes, writtenBytes, cpuTicks: Number(fields[11]) + Number(fields[12]) }
 }
