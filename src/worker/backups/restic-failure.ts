@@ -135,6 +135,13 @@ export function keepsLock(line: string): boolean {
   return line.startsWith('Remove(<lock/') && causeIn([line])?.[0] === 'REPOSITORY_APPEND_ONLY'
 }
 
+/** The lines of text in a line of restic's standard error. With `--json`, restic 0.18 wraps its last words. */
+export function unwrapped(line: string): readonly string[] {
+  if (!line.startsWith('{"message_type":"exit_error"')) return [reportedError(line) ?? line]
+  const [, message = ''] = /"message":"((?:[^"\\]|\\.)*)"/.exec(line) ?? []
+  return message.replaceAll('\\"', '"').replaceAll('\\u003c', '<').replaceAll('\\u003e', '>').split('\\n')
+}
+
 /** The text for a line of JSON in which `restic backup` reports a file that it cannot read; undefined for other lines. */
 export function reportedError(line: string): string | undefined {
   if (!line.startsWith('{"message_type":"error"')) return undefined

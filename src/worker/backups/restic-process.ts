@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { finished, type Readable, type Writable } from 'node:stream'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { isHopeless, type ResticEnd, reportedError } from './restic-failure.ts'
+import { isHopeless, type ResticEnd, reportedError, unwrapped } from './restic-failure.ts'
 
 export interface ResticRun {
   readonly args: readonly string[]
@@ -58,8 +58,8 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
   }
   const complain = (line: string): void => {
     if (stoppedFor) return // the rest only tells of the interruption
-    if (complaints.push((reportedError(line) ?? line).slice(0, MAX_LINE_LENGTH)) > MAX_COMPLAINTS)
-      complaints.splice(1, 1)
+    complaints.push(...unwrapped(line).map((text) => text.slice(0, MAX_LINE_LENGTH)))
+    complaints.splice(1, complaints.length - MAX_COMPLAINTS)
     if (run.isOver?.(line)) child.kill('SIGKILL')
     else if (isHopeless(line, run.patienceMs)) giveUp('retries')
     else if (run.args[0] === 'backup' && reportedError(line) !== undefined) giveUp('unreadable')

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, rename, statfs } from 'node:fs/promises'
+import { hostname } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Changes, SourceVolume } from '../../api/volumes/commands.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
@@ -61,8 +62,8 @@ export class LocalCopies {
   readonly #options: LocalCopiesOptions
   readonly #store: CopyStore
   readonly #mutex = new KeyedMutex()
-  /** the ids of the copies that are being written or read */
-  readonly #used = new Set<string>()
+  /** the ids of the copies that each call of `during` uses or waits for */
+  readonly #wanted = new Set<readonly string[]>()
 
   constructor(options: LocalCopiesOptions) {
     this.#options = options
@@ -75,29 +76,20 @@ export class LocalCopies {
     // The ids differ from those of the records, so that a transfer to another node never takes this hold for its own.
     const volumes = request.volumes.map(({ source }) => ({ ...source, id: idOf(source.name) }))
     const ids = volumes.map(({ id }) => id)
+    const directories = ids.map((id) => dirname(this.#store.filesOf(id, 'incoming')))
+    this.#wanted.add(ids)
     try {
       return await this.#mutex.run(ids, async () => {
-        for (const id of ids) this.#used.add(id)
-        try {
-          const startMs = clock.nowMs()
-          const moment = await this.#read(volumes, request, signal)
-          const copiedMs = clock.nowMs()
-          const result = await work({
-            ...moment,
-            directories: ids.map((id) => dirname(this.#store.filesOf(id, 'incoming'))),
-          })
-          const times = {
-            copyMs: Math.round(copiedMs - startMs),
-            pauseMs: moment.pauseMs,
-            storeMs: Math.round(clock.nowMs() - copiedMs),
-          }
-          log.info({ volumes: volumes.map(({ name }) => name), ...times }, 'volumes backed up')
-          return result
-        } finally {
-          for (const id of ids) this.#used.delete(id)
-        }
+        const startMs = clock.nowMs()
+        const moment = await this.#read(volumes, request, signal)
+        const copyMs = Math.round(clock.nowMs() - startMs)
+        const result = await work({ ...moment, directories })
+        const times = { copyMs, pauseMs: moment.pauseMs, storeMs: Math.round(clock.nowMs() - startMs) - copyMs }
+        log.info({ volumes: volumes.map(({ name }) => name), ...times }, 'volumes backed up')
+        return result
       })
     } finally {
+      this.#wanted.delete(ids)
       await this.trim()
     }
   }
@@ -109,7 +101,7 @@ export class LocalCopies {
     for (const id of await namesIn(root)) {
       const { bavail, blocks, bsize } = await statfs(root)
       const isShort = bavail * bsize < Math.min(blocks * bsize * SHORT.share, SHORT.maxBytes)
-      if (isShort || kept?.has(id) === false) await this.#drop(id)
+      if (isShort || !this.#isReusable(id) || kept?.has(id) === false) await this.#drop(id)
     }
   }
 
@@ -117,8 +109,13 @@ export class LocalCopies {
     return this.#drop(idOf(name))
   }
 
+  /** A clone is not, since nothing says which changes it has. */
+  #isReusable(id: string): boolean {
+    return existsSync(join(this.#options.root, id, 'incoming/since'))
+  }
+
   async #drop(id: string): Promise<void> {
-    if (!this.#used.has(id)) await this.#mutex.run(id, () => this.#remove(id))
+    if (![...this.#wanted].some((ids) => ids.includes(id))) await this.#mutex.run(id, () => this.#remove(id))
   }
 
   /** Renames the copy first, so that a half-deleted one is never brought up to date. */
@@ -164,8 +161,7 @@ export class LocalCopies {
     let neededBytes = 0
     for (const volume of volumes) {
       const directory = await source.directoryOf(volume)
-      if (!existsSync(join(root, volume.id, 'incoming/since')))
-        neededBytes += (await measureTree(directory, signal)).diskBytes
+      if (!this.#isReusable(volume.id)) neededBytes += (await measureTree(directory, signal)).diskBytes
     }
     await mkdir(root, { recursive: true, mode: 0o700 })
     const roomBytes = async (): Promise<number> => {
@@ -253,6 +249,7 @@ export class LocalCopies {
   }
 }
 
+/** restic compares with the last snapshot of the same path, which must not be that of a namesake on another node. */
 function idOf(name: string): string {
-  return createHash('sha256').update(name).digest('hex').slice(0, 20)
+  return createHash('sha256').update(`${hostname()}/${name}`).digest('hex').slice(0, 20)
 }
