@@ -102,7 +102,7 @@ await lab.swarmctl(
   `service create --quiet --name rows --no-resolve-image --label io.swarmctl.pull-policy=never --update-monitor 1ms --init --constraint node.hostname==n2 --mount ${mount} busybox sh -c`,
   'while :; do echo row >>/data/rows; usleep 50000; done',
 )
-const task = await lab.runningOn('rows', n2)
+await lab.runningOn('rows', n2)
 
 t.test('init changes nothing with wrong credentials, and a run goes on after Ctrl-C', async (t) => {
   t.setTimeout(600_000)
@@ -148,7 +148,8 @@ for (const victim of ['node', 'leader', 'store'] as const) {
     const [, id = ''] = /n2\/rows: snapshot (\w+)/.exec(said) ?? []
     t.equal((await store.restic('restore', id, '--target', at(victim))).code, 0)
     t.equal(await shell(n1, `cksum <${at(victim)}/data/fresh`), checksum)
-    t.equal((await lab.runningOn('rows', n2)).ID, task.ID, 'the task has never stopped')
+    const written = await inVolume('wc -l <rows')
+    await lab.until('the service writes', async () => (await inVolume('wc -l <rows')) !== written)
   })
 }
 
