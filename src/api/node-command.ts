@@ -1,6 +1,6 @@
 // All commands that the leader sends to nodes, and all notes (out-of-band messages) on the commands' tunnels.
 
-import type { BackupCommand } from './backups/commands.ts'
+import type { BackupCommand } from './backup-commands.ts'
 import type { ImageCommand } from './images/commands.ts'
 import type { FetchCommand } from './images/next-image.ts'
 import type { LinkCommand, LinkNote } from './links/commands.ts'

@@ -2,7 +2,7 @@
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
 import type { StoredRecord } from './audit.ts'
-import type { RepositoryRecord } from './backup/records.ts'
+import type { RepositoryRecord } from './backups/records.ts'
 import type { CloneRecord } from './clones.ts'
 import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'

@@ -3,7 +3,7 @@
 // until the others have a leader, and then joins as a new member.
 
 import { mkdir } from 'node:fs/promises'
-import type { BackupState } from '../api/backup/backup-archive.ts'
+import type { BackupState } from '../api/backup-archive.ts'
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { Scope } from '../lib/async/scope.ts'

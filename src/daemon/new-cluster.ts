@@ -1,7 +1,7 @@
 // Creates the first manager's identity and membership and the first state of the store, for `swarm init` with or without a backup. Nothing
 // is written to disk or started here.
 
-import type { BackupState } from '../api/backup/backup-archive.ts'
+import type { BackupState } from '../api/backup-archive.ts'
 import type { Cluster, Network, Node } from '../api/objects.ts'
 import { createKey, createRequest } from '../lib/crypto/x509.ts'
 import type { Random } from '../lib/random.ts'

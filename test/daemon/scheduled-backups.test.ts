@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { readBackup } from '../../src/api/backup/backup-archive.ts'
+import { readBackup } from '../../src/api/backup-archive.ts'
 import { backupSettings } from '../../src/api/cluster-settings.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import { ScheduledBackups } from '../../src/daemon/backup/scheduled-backups.ts'

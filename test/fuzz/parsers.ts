@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { readBackup } from '../../src/api/backup/backup-archive.ts'
+import { readBackup } from '../../src/api/backup-archive.ts'
 import { engineFields } from '../../src/api/container-labels.ts'
 import { storedServiceSpec } from '../../src/api/defaults.ts'
 import { labelRoutes } from '../../src/api/http/route-labels.ts'

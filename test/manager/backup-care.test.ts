@@ -2,8 +2,8 @@
 
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import { type BackupRun, REPOSITORY_ID } from '../../src/api/backup/records.ts'
-import type { BackupCommand } from '../../src/api/backups/commands.ts'
+import type { BackupCommand } from '../../src/api/backup-commands.ts'
+import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import { parseSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
 import type { NodeCommand } from '../../src/api/node-command.ts'
 import type { Volume } from '../../src/api/objects.ts'

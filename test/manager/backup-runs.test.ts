@@ -1,7 +1,7 @@
 // The leader's runs of backups, on the real store and controllers.
 
 import t, { type Test } from 'tap'
-import { type BackupRun, REPOSITORY_ID } from '../../src/api/backup/records.ts'
+import { type BackupRun, REPOSITORY_ID } from '../../src/api/backups/records.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'

@@ -1,8 +1,8 @@
 // The cluster that `backup recover` makes of a stored state, with the leader's loops.
 
 import t from 'tap'
-import { REPOSITORY_ID } from '../../src/api/backup/records.ts'
-import { isOwnSnapshot } from '../../src/api/backup/recovery.ts'
+import { REPOSITORY_ID } from '../../src/api/backups/records.ts'
+import { isOwnSnapshot } from '../../src/api/backups/recovery.ts'
 import type { Snapshot } from '../../src/api/backups/snapshot-tags.ts'
 import type { Repository } from '../../src/api/objects.ts'
 import { ADMIN } from '../../src/api/rbac/rights.ts'

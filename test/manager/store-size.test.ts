@@ -1,7 +1,7 @@
 // The limits of the store's size, on a real manager. They are scaled down where a test would have to fill them.
 
 import t, { type Test } from 'tap'
-import { MAX_BACKUP_BYTES } from '../../src/api/backup/backup-archive.ts'
+import { MAX_BACKUP_BYTES } from '../../src/api/backup-archive.ts'
 import { allObjects, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { Config, StoreObject } from '../../src/api/objects.ts'

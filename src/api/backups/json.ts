@@ -1,9 +1,9 @@
 // The requests and answers below /swarmd/backups that set the repository, follow a run and list snapshots.
 
-import type { StepName } from '../backup/records.ts'
-import type { StateKeys } from '../backup/state-keys.ts'
+import type { StepName } from './records.ts'
 import type { RepositoryAccess } from './repository-access.ts'
 import type { SnapshotSubject } from './snapshot-tags.ts'
+import type { StateKeys } from './state-keys.ts'
 
 export interface RepositoryRequest {
   /** with the user's password, which the cluster does not store */

@@ -1,7 +1,7 @@
 // What the cluster stores about a volume: an index of the lineages on the nodes' disks (lineage.ts), and the claims of slots.
 // The record moves with the data: a move changes its node in one transaction. Same-named volumes on different nodes have separate records.
 
-import type { VolumeBackup } from '../backup/records.ts'
+import type { VolumeBackup } from '../backups/records.ts'
 import type { Labels } from '../spec.ts'
 import type { Lineage, Reached } from './lineage.ts'
 import type { VolumeRestore, VolumeRestored } from './restore.ts'

@@ -1,7 +1,7 @@
 // Reads a backup file on this machine, opens it with its key and checks it.
 
 import { statSync } from 'node:fs'
-import { type Backup, readBackup } from '../../api/backup/backup-archive.ts'
+import { type Backup, readBackup } from '../../api/backup-archive.ts'
 import { openAgeFile } from '../../lib/crypto/age-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'

@@ -3,7 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import type { BackupRun } from '../../api/backup/records.ts'
+import type { BackupRun } from '../../api/backups/records.ts'
 import type { Repository } from '../../api/objects.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { errorMessage } from '../../lib/errors.ts'

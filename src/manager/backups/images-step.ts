@@ -1,6 +1,6 @@
 // The step of a run that stores the images which exist in no registry. Each goes from a node straight to the repository, and only once.
 
-import type { StoredImage } from '../../api/backup/recovery.ts'
+import type { StoredImage } from '../../api/backups/recovery.ts'
 import { withVariantNames } from '../../api/images/built-image.ts'
 import type { FoundImage } from '../../api/images/commands.ts'
 import type { Node } from '../../api/objects.ts'

@@ -1,6 +1,6 @@
 // Lists the cluster's own snapshots. A repository may also hold those of other clusters and programs.
 
-import { isOwnSnapshot } from '../../api/backup/recovery.ts'
+import { isOwnSnapshot } from '../../api/backups/recovery.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Repository } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

@@ -1,6 +1,6 @@
 // Decides when the next run starts: at a user's request, by the schedule, or as the retry of a failed run.
 
-import type { BackupRun, RepositoryRecord } from '../../api/backup/records.ts'
+import type { BackupRun, RepositoryRecord } from '../../api/backups/records.ts'
 import type { Repository } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'

@@ -1,6 +1,6 @@
 // The step of a run that removes expired snapshots, and then their data.
 
-import type { BackupCommand } from '../../api/backups/commands.ts'
+import type { BackupCommand } from '../../api/backup-commands.ts'
 import type { HistoryLength } from '../../api/backups/history-length.ts'
 import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'

@@ -1,6 +1,6 @@
 // The step of a run that has restic check the repository and read a part of its data, so that all data is read in turn.
 
-import type { ReadBack } from '../../api/backup/records.ts'
+import type { ReadBack } from '../../api/backups/records.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'

@@ -1,7 +1,7 @@
 // Reads and changes what the store keeps about the cluster's repository.
 
-import { type BackupRun, REPOSITORY_ID, type RepositoryRecord, type VolumeBackup } from '../../api/backup/records.ts'
-import { writerOf } from '../../api/backup/recovery.ts'
+import { type BackupRun, REPOSITORY_ID, type RepositoryRecord, type VolumeBackup } from '../../api/backups/records.ts'
+import { writerOf } from '../../api/backups/recovery.ts'
 import type { KnownRepository } from '../../api/backups/repository-access.ts'
 import type { SnapshotOrigin } from '../../api/backups/snapshot-tags.ts'
 import type { Repository, Volume } from '../../api/objects.ts'

@@ -1,6 +1,6 @@
 // The steps of a run that follow its volumes.
 
-import type { BackupRun, StepName } from '../../api/backup/records.ts'
+import type { BackupRun, StepName } from '../../api/backups/records.ts'
 import type { Repository } from '../../api/objects.ts'
 import type { Links } from '../links/links.ts'
 import type { NodeCommands } from '../links/node-commands.ts'

@@ -7,7 +7,7 @@ import {
   STEP_NAMES,
   type StepName,
   type StepResult,
-} from '../../api/backup/records.ts'
+} from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { assert, errorCode, errorMessage } from '../../lib/errors.ts'

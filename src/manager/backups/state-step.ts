@@ -1,7 +1,7 @@
 // The step of a run that stores the cluster's state. It follows the volumes and images, so the state names their snapshots.
 
-import { IDENTITY_FILE, STATE_FILE } from '../../api/backup/state-keys.ts'
 import type { StateSubject } from '../../api/backups/snapshot-tags.ts'
+import { IDENTITY_FILE, STATE_FILE } from '../../api/backups/state-keys.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { accessOf, backupOf, originOf } from './repository.ts'

@@ -1,7 +1,7 @@
 // Has a node store a group of volumes, and writes the results into the volumes' records.
 
-import type { VolumeBackup } from '../../api/backup/records.ts'
-import type { VolumeToStore } from '../../api/backups/commands.ts'
+import type { VolumeToStore } from '../../api/backup-commands.ts'
+import type { VolumeBackup } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings } from '../../api/volumes/labels.ts'

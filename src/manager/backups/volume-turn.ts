@@ -1,6 +1,6 @@
 // Decides what a run does next about a volume, from the store alone, so that a new leader continues where the last one has stopped.
 
-import type { BackupRun } from '../../api/backup/records.ts'
+import type { BackupRun } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodesInDoubt } from '../volumes/history.ts'

@@ -1,6 +1,6 @@
 // What the leader tells a worker about the cluster as a whole, and about the worker's own node.
 
-import { REPOSITORY_ID } from '../../api/backup/records.ts'
+import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-settings.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import type { ManagerAddress, ManagerMessage } from '../../api/dispatcher.ts'

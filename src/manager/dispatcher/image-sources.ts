@@ -1,6 +1,6 @@
 // Decides whether a node may get an image from other nodes, and from which.
 
-import { REPOSITORY_ID } from '../../api/backup/records.ts'
+import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import { powerfulLabel } from '../../api/container-labels.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { ImageRequest } from '../../api/dispatcher.ts'

@@ -1,5 +1,5 @@
 // Sends a node the commands about a repository that have an answer or carry bytes, and validates the answers. The other commands of
-// api/backups/commands.ts need only `NodeCommands.call`.
+// api/backup-commands.ts need only `NodeCommands.call`.
 
 import type {
   BackupCommand,
@@ -7,7 +7,7 @@ import type {
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
-} from '../../api/backups/commands.ts'
+} from '../../api/backup-commands.ts'
 import { parseSnapshot, SNAPSHOT_ID, type Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'

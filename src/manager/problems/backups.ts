@@ -1,7 +1,7 @@
 // Backups to the repository that are overdue, have failed or cannot be read, and volumes that have no backup.
 
-import type { RunFailure } from '../../api/backup/records.ts'
-import type { Recovery } from '../../api/backup/recovery.ts'
+import type { RunFailure } from '../../api/backups/records.ts'
+import type { Recovery } from '../../api/backups/recovery.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Repository, Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'

@@ -1,6 +1,6 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
-import { REPOSITORY_ID } from '../../api/backup/records.ts'
+import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'

@@ -1,5 +1,5 @@
 // The interface to restic on a node, and the code that executes the leader's commands with it. ResticBackups runs the real program; the
-// simulator has a model. api/backups/commands.ts says what each command does.
+// simulator has a model. api/backup-commands.ts says what each command does.
 
 import type { Readable, Writable } from 'node:stream'
 import type {
@@ -8,7 +8,7 @@ import type {
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
-} from '../../api/backups/commands.ts'
+} from '../../api/backup-commands.ts'
 import type { ListedSnapshot } from '../../api/backups/snapshot-tags.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import type { Progress } from '../../api/volumes/commands.ts'

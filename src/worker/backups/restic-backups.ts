@@ -11,7 +11,7 @@ import {
   type StoredSnapshot,
   type StoredVolumes,
   VOLUME_FOLDER,
-} from '../../api/backups/commands.ts'
+} from '../../api/backup-commands.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { parseSnapshot, type SnapshotSubject, tagsOf } from '../../api/backups/snapshot-tags.ts'
 import type { Progress } from '../../api/volumes/commands.ts'

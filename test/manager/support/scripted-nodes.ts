@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
-import type { StoredSnapshot } from '../../../src/api/backups/commands.ts'
+import type { StoredSnapshot } from '../../../src/api/backup-commands.ts'
 import { type ListedSnapshot, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
 import type { NodeCommand } from '../../../src/api/node-command.ts'
 import { unlessAborted } from '../../../src/lib/async/scope.ts'

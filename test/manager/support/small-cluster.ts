@@ -2,7 +2,7 @@
 // name says. There is no Raft and no network, but the leader may change at any moment.
 
 import { setMaxListeners } from 'node:events'
-import type { BackupState } from '../../../src/api/backup/backup-archive.ts'
+import type { BackupState } from '../../../src/api/backup-archive.ts'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'

@@ -1,7 +1,7 @@
 // One run of a simulated swarmd: always a worker, and a manager while its certificate says so. It follows src/daemon/cluster-node.ts,
 // with simplified certificates.
 
-import type { BackupState } from '../../../src/api/backup/backup-archive.ts'
+import type { BackupState } from '../../../src/api/backup-archive.ts'
 import type { ManagerAddress } from '../../../src/api/dispatcher.ts'
 import { ContainerAttachments } from '../../../src/daemon/container-attachments.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'

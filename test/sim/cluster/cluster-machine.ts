@@ -1,7 +1,7 @@
 // A simulated machine. Its disks, its engine and its files outlive the swarmd that runs on it, which may be stopped or killed, or lose
 // power together with the machine.
 
-import type { BackupState } from '../../../src/api/backup/backup-archive.ts'
+import type { BackupState } from '../../../src/api/backup-archive.ts'
 import type { ManagerAddress } from '../../../src/api/dispatcher.ts'
 import { errorCode, errorMessage } from '../../../src/lib/errors.ts'
 import type { Log } from '../../../src/lib/log.ts'

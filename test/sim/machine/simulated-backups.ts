@@ -7,7 +7,7 @@ import type {
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
-} from '../../../src/api/backups/commands.ts'
+} from '../../../src/api/backup-commands.ts'
 import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
 import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
 import { type ListedSnapshot, type SnapshotSubject, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'

@@ -1,8 +1,8 @@
 // `swarmctl backup init` sets the repository for the cluster's backups, and `swarmctl backup off` ends them.
 
-import { newStateKeys } from '../../../api/backup/state-keys.ts'
 import type { NodeProblemJson, RepositoryJson, RepositoryRequest } from '../../../api/backups/json.ts'
 import { backendOf } from '../../../api/backups/repository-access.ts'
+import { newStateKeys } from '../../../api/backups/state-keys.ts'
 import type { Command, Context } from '../../command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'

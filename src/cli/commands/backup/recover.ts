@@ -1,7 +1,7 @@
 // `swarmctl backup recover` brings a whole cluster back from its repository, on a machine that is in no cluster.
 
 import { createInterface } from 'node:readline'
-import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/backup/recover-json.ts'
+import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/backups/recover-json.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { isTimeZone, localZone } from '../../../lib/time/time-zone.ts'

@@ -1,7 +1,7 @@
 // `swarmctl swarm backup` writes the state of the cluster to an encrypted file, or shows the contents of such a file.
 
 import { once } from 'node:events'
-import type { Backup } from '../../../api/backup/backup-archive.ts'
+import type { Backup } from '../../../api/backup-archive.ts'
 import { KINDS } from '../../../api/kinds/kinds.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { newAgeKey, openAgeFile, sealWithPassphrase } from '../../../lib/crypto/age-file.ts'

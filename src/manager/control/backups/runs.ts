@@ -1,7 +1,7 @@
 // Asks for a run, and shows how far the current one is.
 
-import { type BackupRun, STEP_NAMES } from '../../../api/backup/records.ts'
 import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
+import { type BackupRun, STEP_NAMES } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'

@@ -1,8 +1,7 @@
 // Sets the repository for the cluster's backups, and turns backups off.
 
-import { REPOSITORY_ID } from '../../../api/backup/records.ts'
-import { isStateKeys } from '../../../api/backup/state-keys.ts'
 import type { NodeProblemJson, RepositoryJson, RepositoryRequest } from '../../../api/backups/json.ts'
+import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import {
   backendOf,
   type KnownRepository,
@@ -10,6 +9,7 @@ import {
   type RepositoryAccess,
   shownAddress,
 } from '../../../api/backups/repository-access.ts'
+import { isStateKeys } from '../../../api/backups/state-keys.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Repository } from '../../../api/objects.ts'
 import { refusal } from '../../../api/validation/refusal.ts'

@@ -1,6 +1,6 @@
 // `POST /swarmd/backups/recover`. The user's password stays in the memory of this request.
 
-import type { RecoverLine, RecoverRequest } from '../../../../api/backup/recover-json.ts'
+import type { RecoverLine, RecoverRequest } from '../../../../api/backups/recover-json.ts'
 import { parseAccess } from '../../../../api/backups/repository-access.ts'
 import { flag, object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'

@@ -2,9 +2,9 @@
 // repository and load images, and the last one stores the whole state at once. So the request can be repeated after any interruption.
 
 import { PassThrough, type Readable } from 'node:stream'
-import type { RecoveredJson, RecoverLine } from '../../../../api/backup/recover-json.ts'
-import type { StoredImage } from '../../../../api/backup/recovery.ts'
-import { IMAGE_FILE } from '../../../../api/backups/commands.ts'
+import { IMAGE_FILE } from '../../../../api/backup-commands.ts'
+import type { RecoveredJson, RecoverLine } from '../../../../api/backups/recover-json.ts'
+import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
 import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'

@@ -2,15 +2,15 @@
 // opens it, and if its content confirms its tags. Otherwise a worker could store an old state again and call it the newest.
 
 import { Writable } from 'node:stream'
-import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup/backup-archive.ts'
+import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup-archive.ts'
+import type { KnownRepository } from '../../../../api/backups/repository-access.ts'
+import type { Snapshot } from '../../../../api/backups/snapshot-tags.ts'
 import {
   IDENTITY_FILE,
   MAX_SEALED_IDENTITY_BYTES,
   openStateIdentity,
   STATE_FILE,
-} from '../../../../api/backup/state-keys.ts'
-import type { KnownRepository } from '../../../../api/backups/repository-access.ts'
-import type { Snapshot } from '../../../../api/backups/snapshot-tags.ts'
+} from '../../../../api/backups/state-keys.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../../lib/time/clock.ts'
 import { lastStates, type StateSnapshot } from '../../../../manager/backups/last-states.ts'

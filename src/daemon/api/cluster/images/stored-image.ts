@@ -1,7 +1,7 @@
 // Loads an image from a repository of backups into this machine's engine.
 
 import type { Readable } from 'node:stream'
-import type { StoredImage } from '../../../../api/backup/recovery.ts'
+import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import { fingerprint } from '../../../../api/images/image-content.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import type { Engine } from '../../../engine/engine.ts'

@@ -1,10 +1,10 @@
 // The leader's commands that make a node run restic. They travel like the commands about volumes (api/volumes/commands.ts), and fail with
 // the codes of repository-errors.ts. Commands that only read take no lock, and so write nothing to the repository.
 
-import type { SourceVolume } from '../volumes/commands.ts'
-import type { Lineage } from '../volumes/lineage.ts'
-import type { KnownRepository, RepositoryAccess } from './repository-access.ts'
-import type { ImageSubject, SnapshotOrigin, StateSubject, VolumeIdentity } from './snapshot-tags.ts'
+import type { KnownRepository, RepositoryAccess } from './backups/repository-access.ts'
+import type { ImageSubject, SnapshotOrigin, StateSubject, VolumeIdentity } from './backups/snapshot-tags.ts'
+import type { SourceVolume } from './volumes/commands.ts'
+import type { Lineage } from './volumes/lineage.ts'
 
 /** The folder in which a snapshot has a volume's files, and the file in which it has an image. */
 export const VOLUME_FOLDER = 'data'

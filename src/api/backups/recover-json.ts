@@ -1,6 +1,6 @@
 // The request `POST /swarmd/backups/recover`, and its answer: one RecoverLine in each line.
 
-import type { RepositoryAccess } from '../backups/repository-access.ts'
+import type { RepositoryAccess } from './repository-access.ts'
 
 export interface RecoverRequest {
   /** with the user's password */

@@ -1,8 +1,8 @@
 // What the store keeps about backups to a repository: how to reach it, and the last results. The repository itself is the truth about
 // which snapshots exist. All times are RFC 3339, from the leader's clock.
 
-import type { KnownRepository } from '../backups/repository-access.ts'
 import type { Recovery, StoredImage } from './recovery.ts'
+import type { KnownRepository } from './repository-access.ts'
 import type { StateKeys } from './state-keys.ts'
 
 /** A cluster has at most one repository, and its object has this id. */
