@@ -82,6 +82,7 @@ const FROZEN = /the daemon at unix:\S+ has not answered for 2m0s: it is frozen/
 
 /** These send no request before they have read a file of their own, or none at all. `dial-stdio` leaves the limits to its client. */
 const WITHOUT_REQUEST = [
+  'backup init',
   'cluster create',
   'completion',
   'context import',
@@ -93,6 +94,7 @@ const WITHOUT_REQUEST = [
 
 /** All other commands get an `x` for each operand that they need. */
 const OPERANDS: Readonly<Record<string, string>> = {
+  'backup recover': '/x',
   'config create': 'x -',
   'context export': 'x -',
   down: '-p x',
