@@ -46,7 +46,7 @@ async function growthMib(work: () => Promise<unknown>): Promise<number> {
 
 function lastTimes(): { readonly copyMs: number; readonly pauseMs: number; readonly storeMs: number } {
   const lines = readFileSync(n2.paths.swarmdLog, 'utf8').split('\n')
-  const line = lines.findLast((one) => one.includes('volumes backed up')) ?? ''
+  const line = lines.findLast((one) => one.includes('volumes read and stored')) ?? ''
   const field = (name: string): number => Number(new RegExp(`${name}\\D+(\\d+)`).exec(line)?.[1])
   return { copyMs: field('copyMs'), pauseMs: field('pauseMs'), storeMs: field('storeMs') }
 }

@@ -256,7 +256,14 @@ async function keepingLocks(t: Test): Promise<void> {
   const repository = await init({ ...store.access, address: store.access.address.replace(':8000', ':8001') })
   const save = () => driver().save(repository, snapshotOf(Buffer.from('x')), signal)
   await fails(t, 'REPOSITORY_APPEND_ONLY', 'forget', forgets(t, repository, (await save()).snapshotId))
-  await t.resolves(save(), 'no exclusive lock is left')
+  const { snapshotId } = await save() // an exclusive lock would prevent it
+  const before = await locks(repository)
+  await opening({ ...repository, isReadOnly: true })
+  await listed(repository)
+  await driver().restore({ repository, snapshotId }, folder(), () => {}, signal)
+  await driver().fetchFile({ kind: 'fetch-file', repository, snapshotId, name: 'data/file' }, new PassThrough(), signal)
+  await driver().check({ kind: 'check-repository', repository, part: 1, parts: 1 }, signal)
+  t.same((await locks(repository)).toSorted(), before.toSorted(), 'commands that read take no lock')
 }
 
 const { PATH } = process.env

@@ -33,7 +33,6 @@ export class BackupCommands {
   async open(fields: Fields<'open-repository'>): Promise<OpenedRepository> {
     const answer = await this.#call({ kind: 'open-repository', ...fields })
     const { id, isNew, keyId, sshHostKeys } = (answer ?? {}) as OpenedRepository
-    // restic before 0.17 tells only the first digits of a key's id.
     const hasKey = typeof keyId === 'string' && /^[0-9a-f]{8,64}$/.test(keyId)
     if (!isId(id) || hasKey !== (fields.addedPassword !== undefined) || typeof (sshHostKeys ?? '') !== 'string')
       throw malformed()

@@ -87,15 +87,15 @@ export class ResticRepository {
       })
       const opened = { id, isNew, sshHostKeys: await given.sshHostKeys() }
       if (addedPassword === undefined) return opened
+      // `key list` would name the new key, but restic 0.14 takes a lock for it.
+      const known = await this.#ids(access, given, 'keys', signal)
       const owner = ['--user', 'swarmd', '--host', 'nodes']
       const args = ['key', 'add', ...owner, '--new-password-file', await given.file(addedPassword)]
       const end = await this.#run(given, { args, isOver: keepsLock }, signal)
       // If only the removal of the lock has failed, the next step shows whether the key was added.
       if (end.code !== 0 && !end.complaints.some(keepsLock)) throw await this.#failure(end, access)
       const asNode = { ...given, env: { ...given.env, RESTIC_PASSWORD: addedPassword } }
-      const keys = await this.#output(access, asNode, ['key', 'list', '--json'], signal)
-      const listed = jsonIn(keys, '[') as readonly { readonly current: boolean; readonly id: string }[]
-      return { ...opened, keyId: listed.find(({ current }) => current)?.id }
+      return { ...opened, keyId: (await this.#ids(access, asNode, 'keys', signal)).find((key) => !known.includes(key)) }
     })
   }
 
@@ -270,7 +270,7 @@ export class ResticRepository {
   async #ids(
     access: RepositoryAccess,
     given: ResticAccess,
-    kind: 'locks' | 'snapshots',
+    kind: 'keys' | 'locks' | 'snapshots',
     signal: AbortSignal,
   ): Promise<readonly string[]> {
     return (await this.#output(access, given, ['list', kind], signal))

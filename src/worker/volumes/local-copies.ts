@@ -85,7 +85,7 @@ export class LocalCopies {
         const copyMs = Math.round(clock.nowMs() - startMs)
         const result = await work({ ...moment, directories })
         const times = { copyMs, pauseMs: moment.pauseMs, storeMs: Math.round(clock.nowMs() - startMs) - copyMs }
-        log.info({ volumes: volumes.map(({ name }) => name), ...times }, 'volumes backed up')
+        log.info({ volumes: volumes.map(({ name }) => name), ...times }, 'volumes read and stored')
         return result
       })
     } finally {
@@ -221,7 +221,11 @@ export class LocalCopies {
       if (isLive) await send()
       else moment.pauseMs = await source.hold(volumes, maxPauseMs, send, running)
     })
-    await scope.wait().finally(() => scope.close())
+    try {
+      await scope.wait()
+    } finally {
+      await scope.close()
+    }
     signal.throwIfAborted()
     return moment
   }
