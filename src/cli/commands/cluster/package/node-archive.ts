@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { homedir, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { gzipSync } from 'node:zlib'
+import { gzip } from 'node:zlib'
 import { tarOf } from '../../../../lib/encoding/write-tar.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { writeFileDurably } from '../../../../lib/files/durable-file.ts'
@@ -21,6 +21,7 @@ export interface NodeRelease {
 }
 
 const FETCH_MS = 10 * 60_000
+const PART_BYTES = 8 * 1024 * 1024
 
 /**
  * Returns a gzipped tar archive with `package/bin/node` and `package/LICENSE`, and keeps it in the user's cache.
@@ -42,7 +43,7 @@ export async function nodeArchive(
     ...(isOwn ? [[join(programs, 'node'), join(programs, 'node.LICENSE')] as const] : []),
     [join(fetched, 'bin', 'node'), join(fetched, 'LICENSE')] as const,
   ].find((paths) => paths.every((path) => existsSync(path)))
-  const archive = local ? packed(...local, context.clock.wallMs()) : await fromNpm(context, release, architecture)
+  const archive = await (local ? packed(...local, context.clock.wallMs()) : fromNpm(context, release, architecture))
   try {
     mkdirSync(dirname(cached), { recursive: true, mode: 0o700 })
     await writeFileDurably(cached, archive, 0o600)
@@ -52,12 +53,17 @@ export async function nodeArchive(
   return archive
 }
 
-function packed(program: string, license: string, wallMs: number): Buffer {
+/** Compresses parts at once, on several cores. gzip reads them as one file. */
+async function packed(program: string, license: string, wallMs: number): Promise<Buffer> {
   const files = [
     { name: 'package/bin/node', data: readFileSync(program) },
     { name: 'package/LICENSE', data: readFileSync(license) },
   ]
-  return gzipSync(tarOf(files, wallMs), { level: 1 })
+  const tar = tarOf(files, wallMs)
+  const parts = Array.from({ length: Math.ceil(tar.length / PART_BYTES) }, (_, at) =>
+    promisify(gzip)(tar.subarray(at * PART_BYTES, (at + 1) * PART_BYTES), { level: 1, chunkSize: PART_BYTES }),
+  )
+  return Buffer.concat(await Promise.all(parts))
 }
 
 async function fromNpm(context: Context, { version, packages }: NodeRelease, architecture: string): Promise<Buffer> {
