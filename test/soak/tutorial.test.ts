@@ -30,8 +30,7 @@ async function type({ line, output }: Extract<TutorialStep, { kind: 'command' }>
     timeoutMs: FILE_TIMEOUT_MS,
   })
   const printed = stdout.replaceAll(subnet, SHOWN_SUBNET)
-  // A plan with changes ends with 2.
-  if (code === (line.includes('--dry-run') ? 2 : 0) && isShownOutput(output, printed)) return true
+  if (code === 0 && isShownOutput(output, printed)) return true
   throw new Error(`$ ${line}\nended with ${code} and printed:\n${printed}\nThe page shows:\n${output}`)
 }
 
