@@ -96,7 +96,9 @@ export class VolumeKeeper implements Controller {
   }
 
   transferOf(volumeId: string): TransferJson | undefined {
-    return this.#running.get(volumeId)?.transfer
+    const { job, transfer } = this.#running.get(volumeId) ?? {}
+    // The volumes of a group are downloaded one after the other.
+    return job?.kind === 'restore' && job.volumes[0].id !== volumeId ? undefined : transfer
   }
 
   attach(wake: (key: string) => void): void {

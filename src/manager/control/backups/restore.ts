@@ -179,7 +179,7 @@ function planRestore(
       takenAt: formatTime(snapshot.timeMs),
       requestedAt: formatTime(clock.wallMs()),
       sizeBytes: snapshot.sizeBytes,
-      toNodeId: '',
+      toNodeId: volume && !isLost(view, volume) ? volume.nodeId : '',
     }
     if (!volume) return { kind: 'create', object: absentVolume(context, choice.matches[at]!, restore, To) }
     const obstacle = obstacleOf(view, volume)
