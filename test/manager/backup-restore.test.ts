@@ -173,7 +173,7 @@ t.test('a failure on one node leaves all services of the stack on their data', a
 t.test('the answer warns of a migration that is newer than the data', async (t) => {
   const { r, c, between } = await start(t)
   const steps = [{ service: 'shop_db', action: 'update', state: 'done', runsPreStart: true }]
-  const fields = { stack: 'shop', number: 1, cause: 'deploy', state: 'succeeded', revisionIds: [], steps }
+  const fields = { stack: 'shop', number: 2, cause: 'deploy', state: 'succeeded', revisionIds: [], steps }
   const release = { kind: 'release', id: 'r1', meta: UNSTORED, baseIndex: c.store.index, ...fields }
   await c.write([{ kind: 'create', object: release as unknown as Release }])
   t.match((await r.begin({ Name: 'shop', At: between, DryRun: true })).Notes, [/^The migration shop_db has run since/])
