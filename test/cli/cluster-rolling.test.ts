@@ -20,7 +20,11 @@ interface Options extends Partial<RolloutOptions> {
 }
 
 /** @returns the message with which the run has stopped; '' if it has finished */
-function start(world: RollingWorld, kind: RolloutKind, { atStep = () => {}, ...options }: Options = {}): Promise<string> {
+function start(
+  world: RollingWorld,
+  kind: RolloutKind,
+  { atStep = () => {}, ...options }: Options = {},
+): Promise<string> {
   const slow = <T extends object>(target: T): T =>
     Object.fromEntries(
       Object.entries(target).map(([name, call]: [string, (...args: unknown[]) => Promise<unknown>]) => {
@@ -94,7 +98,11 @@ for (const kind of ['upgrade', 'reboot'] as const) {
       const first = start(world, kind)
       await world.clock.advance(700 + ((seed * 1_130) % 20_000))
       const outcomes = await world.clock.wait(Promise.all([first, start(world, kind)]), DAY_MS)
-      t.match([...outcomes, world.changed.join(' ')], [/another run has taken over/, /^$/, /^n4 n2 n3 n1$/], `seed ${seed}`)
+      t.match(
+        [...outcomes, world.changed.join(' ')],
+        [/another run has taken over/, /^$/, /^n4 n2 n3 n1$/],
+        `seed ${seed}`,
+      )
     }
   })
 }
@@ -131,7 +139,8 @@ for (const fault of ['bad-package', 'never-connects'] as const) {
 t.test('a node that does not come back stops every run, until it is removed', async (t) => {
   const world = three()
   world.machine('n4').fault = 'never-returns'
-  for (const _run of [1, 2]) t.match(await roll(world, 'reboot'), /stopped at node n4.*does not answer over ssh.*remove it/s)
+  for (const _run of [1, 2])
+    t.match(await roll(world, 'reboot'), /stopped at node n4.*does not answer over ssh.*remove it/s)
   t.same(world.changed, ['n4'])
   world.machines.pop()
   world.isCopyBehind = false

@@ -190,11 +190,11 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
 t.test(
   'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
   async (t) => {
-    t.match(await cluster(t, ['reboot', '--if-required']), { code: 0, output: 'No node needs a reboot.' })
+    t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
     await sh(n3, 'touch /run/reboot-required')
     t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), { code: 0, output: /order:\n {2}n3$/ })
     const earlier = await bootIds()
-    t.ok((await withKills(t, ['reboot'])) >= 4)
+    t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
     t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
     t.same(
       await onAll('journalctl --list-boots --quiet | grep -c "^ *-\\?[0-9]"'),

@@ -103,8 +103,14 @@ export class RollingWorld {
 
   #begin(machine: Machine, state: Machine['state']): void {
     const others = this.machines.filter((other) => other !== machine)
-    assert(others.every((other) => other.state === 'up' || other.fault), `${machine.id} changes beside another node`)
-    assert(this.replicas.every(({ runs }) => runs) || this.startsFail, `${machine.id} changes while a replica is missing`)
+    assert(
+      others.every((other) => other.state === 'up' || other.fault),
+      `${machine.id} changes beside another node`,
+    )
+    assert(
+      this.replicas.every(({ runs }) => runs) || this.startsFail,
+      `${machine.id} changes while a replica is missing`,
+    )
     assert(!this.isCopyBehind, `${machine.id} changes while a copy is missing`)
     this.changed.push(machine.id)
     machine.state = state
@@ -173,7 +179,12 @@ export class RollingWorld {
     const volume = { ID: 'v', Name: 'data', Node: 'n1', CopiesWanted: 1, Copies, Slots: ['db.1'] }
     const rebalance = { Service: 'web', State: 'running', Done: 0, Planned: 1 } as ClusterState['rebalances'][number]
     return {
-      swarm: { ID: 'c', Version: { Index: this.#version }, Spec: { Labels: this.labels }, JoinTokens: { Worker: '', Manager: '' } },
+      swarm: {
+        ID: 'c',
+        Version: { Index: this.#version },
+        Spec: { Labels: this.labels },
+        JoinTokens: { Worker: '', Manager: '' },
+      },
       nodes: this.machines.map((machine) => this.#node(machine)),
       services: [web, job],
       tasks: [...replicas, ...(this.hasJob ? this.machines.map(({ id }) => aTask('job', id, true)) : [])],

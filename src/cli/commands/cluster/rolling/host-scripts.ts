@@ -168,7 +168,7 @@ if ! (${installScript(build.path)}) 2>"$dir/errors"; then
   why="the package cannot be installed"
 elif ! starts; then
   why="the new swarmd does not start"
-  journalctl --unit swarmd --lines 8 --output cat --no-pager >"$dir/errors" || :
+  journalctl --identifier swarmd --lines 12 --output cat --no-pager >"$dir/errors" || :
 else
   rm "$dir/installing"
   exit
