@@ -102,24 +102,23 @@ async function cluster(
   return { code, output: lines.join('\n') }
 }
 
-/** Kills the client at each kind of step once, and starts it again. @returns how often */
+/**
+ * Kills the client at each kind of step once, and starts it again. It could not start while n1 is away, through which it talks.
+ * @returns how often
+ */
 async function withKills(t: Test, words: readonly string[]): Promise<number> {
   const seen = new Set<string>()
   const isNewStep = (text: string): boolean => {
-    const [step] = /^Backup|(?<=^n\d: )(waiting: \w+ \w+|\w+$|rebooting|installing)/.exec(text) ?? []
+    const [step] = /^Backup|(?<=^n[23]: )(waiting: \w+ \w+|\w+$|rebooting|installing)/.exec(text) ?? []
     return step !== undefined && seen.size < seen.add(step).size
   }
   for (let kills = 0; ; kills++) {
     let isKilled = false
     const { code, output } = await cluster(t, words, (text) => (isKilled ||= isNewStep(text)))
     if (code === 0) return kills
-    // The client talks through n1, and cannot start while that is away or locked.
     if (code !== null) throw new Error(output)
-    await eventually(async () => (await lab.client(line(['info']))).code === 0)
-    await lab.client(line(['swarm', 'unlock']), { input: `${unlockKey}\n` })
   }
 }
-const unlockKey = await ctl('swarm', 'unlock-key', '-q')
 
 async function isUndisturbed(t: Test): Promise<void> {
   t.same(await containers(), before, 'no task has restarted')
