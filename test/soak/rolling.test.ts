@@ -62,8 +62,7 @@ await sh(
   `for node in n1 n3; do swarmctl node update --availability pause $node; done
   swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 hello:1
   swarmctl node update --availability active n1
-  swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3
-  swarmctl swarm update --autolock`,
+  swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3`,
 )
 const before = await containers()
 
@@ -150,7 +149,8 @@ t.test('a node whose new swarmd does not start gets the old one back, also witho
   await isUndisturbed(t)
 })
 
-t.test('an upgrade holds the feature level', async (t) => {
+t.test('an upgrade unlocks the managers, and holds the feature level', async (t) => {
+  await ctl('swarm', 'update', '--autolock')
   t.match(await cluster(t, ['upgrade']), { code: 0, output: /Upgraded 3 nodes/ })
   const own = (await must(lab.clientArgv(['swarmctl', '--version']))).trim().split(' ').at(-1)
   t.same(await versions(), [own, own, own])
@@ -175,6 +175,8 @@ t.test('a rollback loses nothing, and the old version reads the backup', async (
 })
 
 t.test('an upgrade whose client is killed at each step finishes', async (t) => {
+  // Nobody unlocks a manager while the client is dead.
+  await ctl('swarm', 'update', '--autolock=false')
   const cache = join(n1.disk, 'var/cache/swarmctl')
   const built = join(cache, readdirSync(cache).find((name) => /^swarmctl_.*\.deb$/.test(name)) ?? '')
   t.ok((await withKills(t, ['upgrade', '--package', built])) >= 4)

@@ -126,7 +126,7 @@ export function needsReboot(onlyIfRequired: boolean): string {
 /** @param needs a script that defines `needs_change` */
 export function lookScript(needs: string): string {
   return `${needs}
-! systemctl is-active --quiet ${UNIT} || { echo installing; exit; }
+! systemctl is-active --quiet ${UNIT} || { printf 'installing\\n\\n%s\\n' "$(membership)"; exit; }
 if needs_change; then need=needed; else need=unneeded; fi
 echo $need
 cat /proc/sys/kernel/random/boot_id
@@ -137,7 +137,7 @@ cat "\${dir:-/nonexistent}/failure" 2>/dev/null || :`
 
 export function parseLook(output: string): HostState {
   const [need, bootId = '', membership = '', version = '', ...rest] = output.split('\n')
-  if (need === 'installing') return { kind: 'installing' }
+  if (need === 'installing') return { kind: 'installing', membership }
   const failure =
     rest
       .map((line) => line.replace(/\p{Cc}/gu, ' '))

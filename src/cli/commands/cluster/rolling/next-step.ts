@@ -21,7 +21,7 @@ export interface SeenHost {
   readonly failure: string
 }
 
-export type HostState = SeenHost | { readonly kind: 'silent'; readonly why: string } | { readonly kind: 'installing' }
+export type HostState = SeenHost | { readonly kind: 'silent'; readonly why: string } | { readonly kind: 'installing'; readonly membership: string }
 
 /** The nodes that this run can change. */
 export interface Reach {
@@ -84,6 +84,8 @@ export function nextStep(situation: Situation): Step {
   // The user has removed a node that did not come back.
   if (typeof cluster !== 'string' && !nodeOf(cluster, nodeId)) return { kind: 'skip', nodeId }
   if (state.kind === 'silent') return wait(rollout.turn ? 'node' : 'cluster', [state.why])
+  // A locked manager is unlocked at once, also while its host still watches it: after a minute away, its tasks would be replaced.
+  if (rollout.turn && state.membership === 'locked') return { kind: 'unlock', nodeId }
   if (state.kind === 'installing') return wait('cluster', ['the package is being installed'])
   if (!rollout.turn && !state.needsChange) return { kind: 'skip', nodeId }
   const isReboot = rollout.kind === 'reboot'
@@ -94,8 +96,6 @@ export function nextStep(situation: Situation): Step {
 }
 
 function beforeChange({ rollout, cluster, attempts, isForced }: Situation, nodeId: string, host: SeenHost): Step {
-  // An installation that has failed, and has put the old version back, leaves a manager locked.
-  if (rollout.turn && host.membership === 'locked') return { kind: 'unlock', nodeId }
   if (typeof cluster === 'string') return wait('cluster', [cluster])
   const isReboot = rollout.kind === 'reboot'
   const reasons = [
@@ -119,7 +119,6 @@ function beforeChange({ rollout, cluster, attempts, isForced }: Situation, nodeI
 }
 
 function afterChange({ rollout, cluster, attempts }: Situation, nodeId: string, host: SeenHost): Step {
-  if (host.membership === 'locked') return { kind: 'unlock', nodeId }
   if (host.membership !== 'active') return wait('node', [`its swarmd is ${host.membership || 'not answering'}`])
   if (typeof cluster === 'string') return wait('node', [cluster])
   const node = nodeOf(cluster, nodeId)!
