@@ -141,8 +141,9 @@ class ClusterSimulation {
     this.#clientRandom = random.fork()
     if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
     if (profile.damagesWorkers) this.#damage = new WorkerDamage(cluster, random.fork())
+    const isCalm = (): boolean => this.#phase !== 'storm'
     if (profile.backupEveryMs)
-      this.#backups = new BackupOperator({ ...this.#formation, commands, random: random.fork() })
+      this.#backups = new BackupOperator({ ...this.#formation, commands, isCalm, random: random.fork() })
     cluster.observers.add((event, view) => {
       if (profile.hasClient && this.#phase === 'calm') this.#availability.observe(event, view)
     })

@@ -40,17 +40,20 @@ export class BackupOperator {
   readonly #formation: Formation
   readonly #commands: DataCommands
   readonly #random: SeededRandom
+  /** While this holds, no task may be stopped. */
+  readonly #isCalm: () => boolean
   readonly #watch: BackupWatch
   /** the ids of the runs that were asked for after the faults */
   readonly #lastRuns = new Set<string>()
   #askedMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: Formation & { readonly commands: DataCommands }) {
+  constructor(options: Formation & { readonly commands: DataCommands; readonly isCalm: () => boolean }) {
     const { cluster, commands, random } = options
     this.#cluster = cluster
     this.#formation = options
     this.#commands = commands
     this.#random = random
+    this.#isCalm = options.isCalm
     this.#watch = new BackupWatch(cluster, commands.checker)
     const { repository, clock } = cluster
     repository.isAppendOnly = random.float() < 0.15
@@ -67,9 +70,9 @@ export class BackupOperator {
     if (!view) return
     const drawn = this.#random.float()
     if (!repositoryOf(view) || drawn < 0.02) this.#give(this.#init())
-    else if (drawn < 0.45) this.#give(this.#commands.command('backup run', '', requestRun))
+    else if (drawn < 0.3 || (drawn < 0.65 && this.#isCalm())) this.#give(this.#commands.command('backup run', '', requestRun))
     else if (drawn < 0.65) this.#restore(view)
-    else if (drawn < 0.87) this.#age()
+    else if (drawn < 0.9) this.#age()
     else this.#disturb()
   }
 
