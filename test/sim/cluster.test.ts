@@ -6,7 +6,13 @@ import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull, soakTest, variants } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster/cluster-checkers.ts'
-import { type ClusterProfile, drawDataProfile, drawRbacProfile, drawReleaseProfile } from './cluster/cluster-profile.ts'
+import {
+  type ClusterProfile,
+  drawBackupProfile,
+  drawDataProfile,
+  drawRbacProfile,
+  drawReleaseProfile,
+} from './cluster/cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
 import { ClusterViolation } from './world/cluster-violation.ts'
 
@@ -16,6 +22,7 @@ const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000,
 const FIXED_SEEDS = variants([4, 119, 134])
 const NEW_SEEDS = 2
 const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
+const BACKUP_SEEDS = quickOrFull([46], [2, 3, 5, 10, 22, 46])
 const RBAC_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 4)
 
@@ -67,6 +74,18 @@ t.test('the five rules of data hold under an operator who restores, scales, rena
   }
   for (const mark of ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes'])
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
+})
+
+t.test('backups bring data back and prune no more than they may, through all faults', async (t) => {
+  const seen = new Set<string>()
+  for (const seed of BACKUP_SEEDS) {
+    const result = await simulateCluster({ seed, drawProfile: drawBackupProfile })
+    t.equal(report(result), 'converged', `backups:${seed}`)
+    for (const mark of Object.keys(result.marks)) seen.add(mark)
+  }
+  const rare = quickOrFull([], ['a snapshot expires', 'a stale lock is removed'])
+  for (const mark of ['a volume is restored', 'a volume is recovered', ...rare])
+    t.ok(seen.has(`backups: ${mark}`), `the seeds have reached: ${mark}`)
 })
 
 t.test('users stay within their rights and every change has one record, through elections and restores', async (t) => {

@@ -70,7 +70,8 @@ export class BackupOperator {
     if (!view) return
     const drawn = this.#random.float()
     if (!repositoryOf(view) || drawn < 0.02) this.#give(this.#init())
-    else if (drawn < 0.3 || (drawn < 0.65 && this.#isCalm())) this.#give(this.#commands.command('backup run', '', requestRun))
+    else if (drawn < 0.3 || (drawn < 0.65 && this.#isCalm()))
+      this.#give(this.#commands.command('backup run', '', requestRun))
     else if (drawn < 0.65) this.#restore(view)
     else if (drawn < 0.9) this.#age()
     else this.#disturb()

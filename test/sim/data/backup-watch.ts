@@ -94,14 +94,14 @@ export class BackupWatch {
     this.#checker.restoring(volume)
   }
 
-  #checkMoment({ volume, snapshot, writes }: Download, view: StoreView): void {
+  #checkMoment({ volume, writes }: Download, view: StoreView): void {
     for (const other of this.#downloads.values()) {
       const isPartner = other.volume.id !== volume.id && other.volume.restore?.id === volume.restore?.id
       const [last, own] = [other.writes.at(-1)?.id, writes.at(-1)?.id]
       const isOfOneTask = writes.some(({ id }) => id === last) || other.writes.some(({ id }) => id === own)
       if (!isPartner || !isOfOneTask || view.get('volume', other.volume.id) === undefined) continue
       this.#cluster.mark('backups: two volumes of a task are restored')
-      if (last !== own && other.snapshot.number !== snapshot.number)
+      if (last !== own)
         throw broken(`${volume.spec.Name} and ${other.volume.spec.Name} are restored to different moments`)
     }
   }
