@@ -14,6 +14,8 @@ const ANSWER_START = 'HTTP/1.'
 export class CommandConnection extends Duplex {
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
   #complaint = ''
+  /** Whether the connection waits in the pool of an HTTP agent. */
+  #isIdle = false
   /** the output so far; undefined once the first answer has begun */
   #greeting: Buffer | undefined = Buffer.alloc(0)
 
@@ -49,6 +51,8 @@ export class CommandConnection extends Duplex {
     })
     child.on('close', (code, signal) => {
       if (this.destroyed) return
+      // An agent notices only that an idle connection closes, not that its data ends. It would send the next request into the void.
+      if (this.#isIdle) return void this.destroy()
       if (code !== 0) return fail(`has exited with ${signal ? `signal ${signal}` : `exit status ${code}`}`)
       if (this.#greeting?.length) this.push(this.#greeting)
       this.push(null)
@@ -89,12 +93,14 @@ export class CommandConnection extends Duplex {
   // that this connection does not keep the process alive.
 
   ref(): this {
+    this.#isIdle = false
     this.#child.ref()
     for (const pipe of this.#pipes()) pipe.ref()
     return this
   }
 
   unref(): this {
+    this.#isIdle = true
     this.#child.unref()
     for (const pipe of this.#pipes()) pipe.unref()
     return this
