@@ -100,13 +100,21 @@ t.test(
     const cache = labelled({ backup: 'false' }, { ...DATA, Source: 'cache', Target: '/cache' })
     await shop.deploy([shopService('db', 'ok', mounting(labelled({ 'copy-hook': 'sync' }), logs, cache))])
     await report(cluster, 'n1', {}, { name: 'logs', stamp: 's2' }, { name: 'cache', stamp: 's3' })
+    const upload = { Type: 'bind', Source: '/srv/uploads', Target: '/up' } as const
+    const global = {
+      ...mounting(upload, { ...upload, Source: '/etc/shop', Target: '/etc/shop', ReadOnly: true }),
+      Mode: { Global: {} },
+    }
+    await cluster.create('web', shopService('web', 'ok', global))
+    await cluster.untilRunning('web', 1)
     await addVolume('n2', 'unused')
     await addVolume('n2', 'nfs', { storage: 'shared' })
-    await addVolume('n3', '/srv/files', { storage: 'fixed' })
+    await addVolume('n3', '/srv/files', { storage: 'fixed', presence: 'expected' })
     t.match(await backUp(), { hasFailed: false, number: 1 })
     t.same(nodes.stores.toSorted(), ['n1 data,logs', 'n2 unused'])
     t.same(shown(), [
       'n3//srv/files skipped it is a bind mount',
+      'n1//srv/uploads skipped it is a bind mount',
       'n1/data stored',
       'n1/logs stored',
       'n2/nfs skipped it is on shared or temporary storage',

@@ -16,14 +16,17 @@ export type Coverage =
   /** swarmd cannot read it at one moment. */
   | { readonly kind: 'uncovered'; readonly reason: string }
 
+export const IS_BIND = 'it is a bind mount'
+
 export function coverageOf(view: StoreView, volume: Volume): Coverage {
   const { spec, storage, presence, slots } = volume
   const isWanted = labelsInEffect(view, volume).some((labels) => settingValue(BACKUPS.includesVolume, labels))
   // A volume that was removed after its service is no loss.
   const isRemoved = presence === 'missing' && !slots.some(({ service }) => view.byName('service', service))
-  if (!isWanted || isKept(volume) || presence === 'expected' || isRemoved) return { kind: 'ignored' }
-  if (storage === 'plain') return { kind: 'due' }
-  if (spec.Name.startsWith('/')) return { kind: 'uncovered', reason: 'it is a bind mount' }
+  if (!isWanted || isKept(volume) || isRemoved) return { kind: 'ignored' }
+  // Nodes report no folders, so the record of a bind mount stays `expected`.
+  if (storage === 'plain') return { kind: presence === 'expected' ? 'ignored' : 'due' }
+  if (spec.Name.startsWith('/')) return { kind: 'uncovered', reason: IS_BIND }
   const reason =
     storage === 'shared' ? 'it is on shared or temporary storage' : 'it has a driver or a device of its own'
   return { kind: 'uncovered', reason }

@@ -2,11 +2,14 @@
 
 import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
 import { type BackupRun, STEP_NAMES } from '../../../api/backups/records.ts'
+import { bindSources } from '../../../api/bind-sources.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { IS_BIND } from '../../backups/coverage.ts'
 import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
 import { volumeTurn } from '../../backups/volume-turn.ts'
 import type { StoreView } from '../../store/types.ts'
+import { mayRun } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
 
@@ -40,12 +43,23 @@ function runJson(view: StoreView, run: BackupRun): RunJson {
     EndedAt: run.endedAt,
     Failed: run.hasFailed,
     ...(run.error && { Error: run.error }),
-    Volumes: volumes.sort((a, b) => compareText(a.Name, b.Name) || compareText(a.Node, b.Node)),
+    Volumes: [...volumes, ...(run.number > 0 ? unrecordedBinds(view) : [])].sort(
+      (a, b) => compareText(a.Name, b.Name) || compareText(a.Node, b.Node),
+    ),
     Steps: STEP_NAMES.flatMap((Name) => {
       const step = run.steps[Name]
       return step ? { Name, Failed: step.hasFailed, Message: step.message } : []
     }),
   }
+}
+
+/** The folders of nodes that tasks write to. Only some of them have a volume record. */
+function unrecordedBinds(view: StoreView): readonly RunVolumeJson[] {
+  return view.list('node').flatMap(({ id }) => {
+    const sources = view.tasksOfNode(id).filter(mayRun).flatMap(bindSources)
+    const paths = new Set(sources.flatMap(({ path, holdsData }) => (holdsData && !view.volumeAt(id, path) ? path : [])))
+    return [...paths].map((Name) => ({ Name, Node: nodeName(view, id), State: 'skipped' as const, Reason: IS_BIND }))
+  })
 }
 
 function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolumeJson, 'Name' | 'Node'> | undefined {
