@@ -73,6 +73,12 @@ function holdAt(pattern: string): void {
   renameSync(at('next-gate'), at('gate'))
 }
 
+/** SeaweedFS's master holds an election of 15 s if it finds its old log. Without it, it learns the same from its volume server. */
+async function restartStore(): Promise<void> {
+  rmSync(at('s3/data/m9333'), { recursive: true })
+  await store.start()
+}
+
 const isPaused = async (): Promise<boolean> => (await n2.docker(['ps', '-q', '--filter=status=paused'])).stdout !== ''
 const inVolume = (script: string): Promise<string> => shell(n2, `cd ${volumeDirectory(n2, 'rows')}; ${script}`)
 
@@ -139,7 +145,7 @@ for (const victim of ['node', 'leader', 'store'] as const) {
       if (host) await lab.until('the container runs', async () => !(await isPaused()))
       holdAt(steps[index + 1]?.[1] ?? '')
       await lab.until('the container runs', async () => !(await isPaused()))
-      await (host ? host.startSwarmd() : store.start())
+      await (host ? host.startSwarmd() : restartStore())
       t.pass(`${step} on ${working.name}: ${host?.name ?? 'the store'} was killed`)
     }
     await cluster.leader()
