@@ -183,6 +183,8 @@ async function deployNotes(version: number): Promise<void> {
 }
 
 let serial = ''
+/** one line for each run of the migration */
+let migrations = ''
 
 t.test('the cluster is backed up with its images, each of them once', LONG, async (t) => {
   await run(n1, `config create acme ${acme.trustFile}`)
@@ -213,6 +215,7 @@ t.test('the cluster is backed up with its images, each of them once', LONG, asyn
   for (const choice of ['a', 'a', 'b']) await vote(n1, choice)
   await counted(n1, 2, 1)
   serial = await serialOn(n1)
+  migrations = await inTask(n3, 'notes_app', 'cat', '/data/log')
   const address = `http://${lab.clientAddress}:9999/\n`
   await run(n1, 'notify create --type heartbeat --period 10s alive', address)
   await run(n1, 'notify create --type webhook ops', address)
@@ -316,9 +319,9 @@ t.test(
     t.equal(await inTask(n5, 'loaded', 'echo', 'runs'), 'runs\n', 'a node that joins gets a loaded image')
 
     await run(n4, 'node update --label-add disk=ssd n5')
-    t.equal(await inTask(n5, 'notes_app', 'sh', '-c', 'echo $VERSION; cat /data/log'), '2\nmigrated\n')
+    t.equal(await inTask(n5, 'notes_app', 'sh', '-c', 'echo $VERSION; cat /data/log'), `2\n${migrations}`)
     await run(n4, 'stack rollback --detach=false notes')
-    t.equal(await inTask(n5, 'notes_app', 'sh', '-c', 'echo $VERSION; cat /data/log'), '1\nmigrated\n')
+    t.equal(await inTask(n5, 'notes_app', 'sh', '-c', 'echo $VERSION; cat /data/log'), `1\n${migrations}`)
 
     t.match(await run(n4, 'service ps --no-trunc files'), /waiting for you: its data in \S+ is in no backup/)
     t.match(await run(n4, 'service ps --no-trunc cache'), 'which has the volume cache')
@@ -349,7 +352,7 @@ t.test('backups go on in the same histories, and old machines that return do no 
   )
   t.equal(await run(n4, 'node ls --format {{.Hostname}}'), 'n4\nn5\n')
   await counted(n5, 3, 2)
-  await run(n5, 'swarm leave')
+  await run(n5, 'swarm leave --force')
   t.match(await recover(n5), {
     code: 1,
     stderr: /several clusters have written.*\n +--cluster \w+ .*\n +--cluster \w+/,

@@ -1,7 +1,9 @@
 // `swarmctl backup recover` brings a whole cluster back from its repository, on a machine that is in no cluster.
 
 import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/backups/recover-json.ts'
+import { errorCode } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { isTimeZone, localZone } from '../../../lib/time/time-zone.ts'
@@ -49,11 +51,7 @@ function momentOf({ environment: { TZ }, clock }: Context, flags: Flags): Pick<R
 async function follow(context: Context, client: ApiClient, body: RecoverRequest): Promise<RecoveredJson> {
   const request = client.stream('POST', '/swarmd/backups/recover', { body })
   const answer = await withUpgradeAdvice('has no backups to a repository', request)
-  const lines = createInterface({ input: answer })
-  // A broken connection ends the lines, and gets the message below.
-  answer.on('error', () => lines.close())
-  lines.on('error', () => {})
-  for await (const text of lines) {
+  for await (const text of linesOf(answer)) {
     const line = JSON.parse(text) as RecoverLine
     if ('Recovered' in line) return line.Recovered
     if ('Error' in line) throw new CliError(line.Error)
@@ -61,6 +59,15 @@ async function follow(context: Context, client: ApiClient, body: RecoverRequest)
     else context.stdout.write(`${line.Progress}\n`)
   }
   throw new CliError('the connection to swarmd has ended before the cluster was recovered: repeat the command')
+}
+
+/** A lost connection only ends the lines. */
+async function* linesOf(answer: Readable): AsyncIterable<string> {
+  try {
+    yield* createInterface({ input: answer })
+  } catch (error) {
+    if (errorCode(error) !== 'ECONNRESET') throw error
+  }
 }
 
 function report({ StateTakenAt, Rehearsal, IsRepeated, Restoring, Unplaced, Notices }: RecoveredJson): string {
