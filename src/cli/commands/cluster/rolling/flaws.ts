@@ -4,6 +4,7 @@ import type { NodeJson, ServiceJson } from '../../../../api/docker-json.ts'
 import type { ProblemKind } from '../../../../api/observe/problems.ts'
 import type { Rollout } from '../../../../api/rollout.ts'
 import { isTerminal } from '../../../../api/spec.ts'
+import { parseTime } from '../../../../lib/time/clock.ts'
 import { nodeName } from '../hosts/node-logins.ts'
 import { type ClusterState, isJob, isReachable, isReady, nodeOf, servingTasks } from './cluster-state.ts'
 
@@ -114,7 +115,7 @@ function ofReplicas(state: ClusterState, service: ServiceJson): readonly Flaw[] 
 function finishedSlots({ tasks }: ClusterState, { ID, Spec }: ServiceJson): number {
   if ((Spec.TaskTemplate?.RestartPolicy?.Condition ?? 'any') === 'any') return 0
   const own = tasks.filter(({ ServiceID, Slot }) => ServiceID === ID && Slot)
-  const oldestFirst = own.toSorted((a, b) => Date.parse(a.CreatedAt ?? '') - Date.parse(b.CreatedAt ?? ''))
+  const oldestFirst = own.toSorted((a, b) => parseTime(a.CreatedAt ?? '') - parseTime(b.CreatedAt ?? ''))
   const lastStates = new Map(oldestFirst.map(({ Slot, Status }) => [Slot, Status.State]))
   return [...lastStates.values()].filter((state) => state === 'complete').length
 }
