@@ -21,7 +21,10 @@ export interface SeenHost {
   readonly failure: string
 }
 
-export type HostState = SeenHost | { readonly kind: 'silent'; readonly why: string } | { readonly kind: 'installing'; readonly membership: string }
+export type HostState =
+  | SeenHost
+  | { readonly kind: 'silent'; readonly why: string }
+  | { readonly kind: 'installing'; readonly membership: string }
 
 /** The nodes that this run can change. */
 export interface Reach {
