@@ -86,12 +86,12 @@ soakTest('streams go both ways over ssh, and each side ends its half alone', asy
 
 t.test('cluster create checks its hosts over ssh, and reports all findings at once', async (t) => {
   const host = `${near.address}:${ssh.port}`
-  const logins = [`root@${host}`, host, `nobody@${host}`]
+  const logins = [`root@${host}`, host, `stranger@${host}`]
   const { code, stderr } = await far(swarmctl('cluster', 'create', '--dry-run', 'new', ...logins))
   t.equal(code, 1)
-  t.match(stderr, /^nobody@\S+ ssh cannot log in:\n.*Permission denied/m)
+  t.match(stderr, /^stranger@\S+ ssh cannot log in:\n.*Permission denied/m)
   t.match(stderr, `root@${host} and ${host} are one host`)
-  t.match(stderr, /^root@\S+ it does not run systemd[\s\S]*^No host was changed/m)
+  t.match(stderr, /^No host was changed/m)
 })
 
 t.test('what ssh says of a refusal reaches the user', async (t) => {

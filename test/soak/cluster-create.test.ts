@@ -154,7 +154,10 @@ t.test('two commands lead from nothing to a site with HTTPS', async (t) => {
     t.ok(await waitFor('the site answers', async () => (await visit()) === 'Hello', WAIT_MS), address)
   }
   t.same(await nodes(), ['n1 Ready manager', 'n2 Ready manager', 'n3 Ready manager'])
-  t.match(await swarmctl('info', '--format', '{{json .Swarm.Cluster.Spec.Labels}}'), '"io.swarmctl-cluster.name":"prod"')
+  t.match(
+    await swarmctl('info', '--format', '{{json .Swarm.Cluster.Spec.Labels}}'),
+    '"io.swarmctl-cluster.name":"prod"',
+  )
   t.notMatch(await swarmctl(...CREATE), /install|join|start/, 'a second run has nothing to do')
   t.match(await lab.swarmctl(['cluster', 'create', 'other', 'root@n4', 'root@n1']), {
     stderr: /a node of the cluster prod/,

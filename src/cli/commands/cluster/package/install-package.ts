@@ -5,7 +5,7 @@ import { type HostShell, shellWord, upload } from '../hosts/host-shell.ts'
 import type { HostPackage } from './package-source.ts'
 
 /** The folder of a host in which packages stay. */
-export const PACKAGE_FOLDER = '/var/cache/swarmctl'
+const PACKAGE_FOLDER = '/var/cache/swarmctl'
 
 const INSTALL_MS = 30 * 60_000
 

@@ -98,7 +98,7 @@ export function planSetup(situation: Situation): SetupPlan {
 }
 
 /** Three managers survive the loss of one. Two survive none, and fail twice as often as one. */
-export function usualManagers(nodes: number): number {
+function usualManagers(nodes: number): number {
   return nodes >= 3 ? 3 : 1
 }
 
