@@ -11,6 +11,7 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
 import { repositoryOf, requireRepository } from '../../src/manager/backups/repository.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
 import { aNode } from '../support/objects.ts'
@@ -173,6 +174,10 @@ t.test('another repository begins without results, and a node that lacks its fol
 })
 
 t.test('off removes the record and the local copies, and names a node that keeps them', async (t) => {
+  const recovery = { at: '', stateTakenAt: '', isRehearsal: false, writer: 'w', ancestors: [], images: [], notices: [] }
+  await cluster.write([updateTo({ ...requireRepository(store), recovery })])
+  t.match(await backup('off'), { exitCode: 1, stderr: 'a recovered cluster keeps its repository' })
+  await cluster.write([updateTo({ ...requireRepository(store), recovery: undefined })])
   await cluster.takeDown('a3')
   t.match(await backup('off'), { exitCode: 0, stderr: 'node a3 may still have local copies for backups (it is down)' })
   t.same([repositoryOf(store), nodes.sent.at(-1)?.command], [undefined, { kind: 'trim-local-copies', keep: [] }])

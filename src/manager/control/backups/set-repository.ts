@@ -12,6 +12,7 @@ import {
 import { isStateKeys } from '../../../api/backups/state-keys.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Repository } from '../../../api/objects.ts'
+import { BACKUPS } from '../../../api/settings/backups.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { withinTime } from '../../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
@@ -71,6 +72,11 @@ export async function setRepository(
 export async function removeRepository(context: MaintenanceContext): Promise<readonly NodeProblemJson[]> {
   // Without its record, a rehearsal would begin to send notifications and to run schedules.
   refuseRehearsal(repositoryOf(context.view))
+  if (repositoryOf(context.view)?.recovery)
+    throw new CodedError(
+      'CONFLICT',
+      `a recovered cluster keeps its repository, or it could no longer tell its snapshots from the original's: stop the backups with "swarmctl swarm update --label-add ${BACKUPS.schedule.label}=never"`,
+    )
   await proposeCurrent(context, (view) =>
     repositoryOf(view) ? [{ kind: 'remove', objectKind: 'repository', id: REPOSITORY_ID }] : undefined,
   )
