@@ -76,7 +76,7 @@ t.test('the context in the profile leads to a named pipe', async (t) => {
 t.test('up gives the cluster the names and paths that it gets from Linux', async (t) => {
   t.match(await swarmctl('up', '-d', '--resolve-image', 'never'), { code: 0 })
   t.match(container('myshop_web').Mounts, [{ Type: 'bind', Source: '/srv/media', Target: '/media' }])
-  const secrets = new Map(store.list('secret').map(({ spec }) => [spec.Labels?.[PROJECT_PATH_LABEL], spec.Data ?? '']))
+  const secrets = new Map(store.list('secret').map(({ spec }) => [spec.Labels?.[PROJECT_PATH_LABEL] ?? '', spec.Data]))
   t.same([...secrets.keys()].sort(), ['../notes', '../shared', 'D:/keys', 'conf/extra.conf', 'conf/site'])
   t.match(decodePack(Buffer.from(secrets.get('conf/site') ?? '', 'base64')), [
     { kind: 'folder', mode: 0o755 },
