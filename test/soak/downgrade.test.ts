@@ -45,11 +45,16 @@ for (const { commit, version, managers } of CASES) {
     const released = { ...current, program: join(programs, 'swarmd.mjs') }
 
     /** The lab has no systemd, packages or sshd. Each host has its own folders, and sees those of the others. */
-    async function follow(host: LabHost, commands: readonly string[], words: Record<string, string> = {}) {
+    async function follow(
+      host: LabHost,
+      commands: readonly string[],
+      words: Record<string, string> = {},
+      clients = programs,
+    ) {
       const home = join(host.paths.dir, 'root')
       mkdirSync(home, { recursive: true })
       const places: Record<string, string> = { '/var/lib/swarmd': host.paths.swarmdData, '/root': home, ...words }
-      const client = `${process.execPath} ${programs}/swarmctl.mjs -H unix://${host.paths.swarmdSocket}`
+      const client = `${process.execPath} ${clients}/swarmctl.mjs -H unix://${host.paths.swarmdSocket}`
       for (const command of commands) {
         const line = command.replace(new RegExp(Object.keys(places).join('|'), 'g'), (word) => places[word]!)
         if (line === 'systemctl stop swarmd') await host.stopSwarmd()
@@ -132,6 +137,12 @@ for (const { commit, version, managers } of CASES) {
 
     await upgrade()
     await succeeds('user create ci --role viewer')
+    if (version === '0.2.0') {
+      await lab.until('a divergence is reported', async () =>
+        /diverged/.test((await n1.swarmctl(['volume', 'check'])).stderr),
+      )
+      await follow(keeper, back(9), { VOLUME: 'returns', OLD_NODE: 'n3' }, join(projectRoot, 'dist'))
+    }
     await succeeds('volume check')
     for (const volume of VOLUMES) t.equal(await rowsOf(volume), 'before\nafter\nback\n', `${volume}, upgraded again`)
   })
