@@ -85,7 +85,10 @@ t.test('a service whose volume is in no backup waits, and the notice says why', 
   for (const [reason, stored] of cases) {
     const c = await recover(stored, [snapshot('outdated')])
     t.equal(await places(c), '')
-    t.match(noticesOf(c), `is not restored: ${reason}. db will wait for it: \`swarmctl volume rm --force n1/data\``)
+    t.match(
+      noticesOf(c),
+      `is not restored: ${reason}. db will wait for it: bring the data to a node if you have it; \`swarmctl volume rm --force n1/data\``,
+    )
   }
 })
 

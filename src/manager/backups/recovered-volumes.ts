@@ -100,7 +100,7 @@ function remedy(view: StoreView, volume: Volume): string {
   const { nodeId, spec } = volume
   const waiting = [...new Set(usersOf(view, volume).map(({ service }) => service.spec.Name))]
   if (waiting.length > 0)
-    return `${waiting.join(', ')} will wait for it: \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` starts without the data.`
+    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it; \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` ends the wait.`
   const others = [...new Set(tasksMounting(view, nodeId, [spec.Name]).map(({ serviceName }) => serviceName))]
   return others.length > 0 ? `${others.join(', ')} will start without the data.` : 'No service uses it.'
 }

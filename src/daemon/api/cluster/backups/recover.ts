@@ -80,7 +80,7 @@ function recoveredView(state: ClusterState, isRehearsal: boolean): StoreView {
   if (isRehearsal) throw inCluster()
   throw new CodedError(
     'CONFLICT',
-    'this machine is the manager of a rehearsal, which cannot become the real cluster: run "swarmctl swarm leave --force" first',
+    'this machine is the manager of a rehearsal, which cannot become the real cluster: use another machine, or end it with "swarmctl swarm leave --force"',
   )
 }
 
