@@ -15,6 +15,8 @@ const BARE_DEBIAN = (
 
 /** Programs that tests start only in containers, whose images have them from busybox. */
 const IN_IMAGES = ['nslookup']
+/** On the machines of lab/debian-lab.ts, and on its client. */
+const IN_DEBIAN_LAB = ['chpasswd', 'swarmctl', 'systemctl']
 
 const WORD = "'([a-z][a-z0-9.+-]*)'"
 /** Prefixes that run a program in a namespace: `...inNetns(name), `. */
@@ -44,7 +46,7 @@ const deps = readFileSync(join(ROOT, 'scripts/deps.sh'), 'utf8')
 const installed = [...deps.matchAll(/\b(?:need|have|command -v) ([a-z][\w.-]*)/g)].map((match) => match[1] ?? '')
 
 t.test('every started program is installed', async (t) => {
-  const known = new Set([...BARE_DEBIAN, ...IN_IMAGES, ...installed])
+  const known = new Set([...BARE_DEBIAN, ...IN_IMAGES, ...IN_DEBIAN_LAB, ...installed])
   const missing = sources.flatMap((file) =>
     startedBy(readFileSync(join(ROOT, file), 'utf8'))
       .filter((program) => !known.has(program))
