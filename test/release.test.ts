@@ -96,7 +96,7 @@ soakTest('so does rpm', async (t) => {
 soakTest('two builds of one commit give the same bytes, also in different folders', async (t) => {
   const sums = (folder: string) =>
     project.run('sh', '-c', `cd ${folder} && node scripts/bundle.mjs && sha256sum dist/*`)
-  const other = await unpacked('git archive HEAD src')
+  const other = await unpacked('git archive HEAD .')
   symlinkSync(join(project.path, 'node_modules'), join(other, 'node_modules'))
   t.equal(await sums(other), await sums(project.path))
 })

@@ -14,6 +14,7 @@ const NAMES = [
   'LICENSE',
   '.gitattributes',
   '.gitignore',
+  'packaging',
   'scripts',
   'src',
 ]
