@@ -44,12 +44,12 @@ const SECRETS = new RegExp(`${NODE_PASSWORD}|${STORE_PASSWORD}|lab-secret-key|la
 
 const folder = (): string => mkdtempSync(join(root, 'x'))
 
-function driver(patienceMs = 120_000): ResticRepository {
+function driver(timeoutMs = 120_000): ResticRepository {
   const cache = folder()
   return new ResticRepository({
     runDirectory: '/run/backups',
     cacheDirectory: async () => cache,
-    patience: { answerMs: patienceMs, transferMs: patienceMs },
+    timeouts: { answerMs: timeoutMs, transferMs: timeoutMs },
     clock: new SystemClock(),
     random: new SystemRandom(),
   })
@@ -84,9 +84,9 @@ const listed = (repository: KnownRepository) => driver().list({ kind: 'list-snap
 const locks = (repository: KnownRepository) => driver().locks({ kind: 'list-locks', repository }, signal)
 
 /** Starts a backup that waits for its input, and resolves when it has its lock. */
-async function unfinished(repository: KnownRepository, stop = signal, patienceMs?: number) {
+async function unfinished(repository: KnownRepository, stop = signal, timeoutMs?: number) {
   const input = new PassThrough()
-  const saving = driver(patienceMs).save(repository, snapshotOf(input), stop)
+  const saving = driver(timeoutMs).save(repository, snapshotOf(input), stop)
   saving.catch(() => {})
   await new Promise((written) => input.write(randomBytes(1024 * 1024), written))
   await waitFor('restic has its lock', async () => (await locks(repository)).length > 0, 120_000)

@@ -18,7 +18,7 @@ const mount = (maxPause: string): string => `src=busy,dst=/data,volume-label=io.
 
 t.test('a pause ends at its limit and after a crash of swarmd, and the last whole copy stays', async (t) => {
   t.setTimeout(1_200_000)
-  const flags = `--name busy --no-resolve-image --init --constraint node.hostname==n2 --health-cmd true --health-interval 5s --mount ${mount('5m')}`
+  const flags = `--name busy --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==n2 --health-cmd true --health-interval 5s --mount ${mount('5m')}`
   await lab.swarmctl(
     `service create --quiet ${flags} busybox sh -c`,
     'while :; do echo >>/data/big; usleep 100000; done',
@@ -52,7 +52,7 @@ t.test('copies and backups have the large and small files of two volumes from on
   const writes = places.map((place) => `printf %8d $i | dd bs=8 conv=notrunc of=${place} 2>/dev/null`).join('; ')
   const mounts = '--mount src=one,dst=/one --mount src=two,dst=/two'
   await lab.swarmctl(
-    `service create --quiet --name counter --no-resolve-image --init --constraint node.hostname==n2 ${mounts} busybox sh -c`,
+    `service create --quiet --name counter --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==n2 ${mounts} busybox sh -c`,
     `head -c 32000000 /dev/urandom >/one/large; i=0; while i=$((i + 1)); do ${writes}; done`,
   )
   await lab.until('it counts', async () => (await shell(n2, `ls ${volumeDirectory(n2, 'one')}`)).includes('small'))

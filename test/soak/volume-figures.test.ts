@@ -96,7 +96,7 @@ t.test('the pause of a copy', { ...LONG }, async (t) => {
         : `while sleep 0.5; do for i in $(seq 0 9); do ${dd} bs=1M of=f000$i; done; done`
     const mount = 'src=busy,dst=/data,volume-label=io.swarmctl.copy-max-pause=5m'
     await lab.swarmctl(
-      `service create --quiet --name busy --no-resolve-image --init -w /data --mount ${mount} busybox sh -c`,
+      `service create --quiet --name busy --no-resolve-image -l io.swarmctl.pull-policy=never --init -w /data --mount ${mount} busybox sh -c`,
       script,
     )
     const pauses: number[] = []

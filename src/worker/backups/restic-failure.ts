@@ -119,7 +119,7 @@ export function causeIn(lines: readonly string[]): readonly [RepositoryErrorCode
 }
 
 /** Whether the line announces a retry that is not worth waiting for. restic 0.18 would go on for 15 minutes. */
-export function isHopeless(line: string, patienceMs: number): boolean {
+export function isHopeless(line: string, timeoutMs: number): boolean {
   const [, minutes = '0', seconds = '0'] =
     /returned error, retrying after (?:[\d.]+ms|(?:(\d+)m)?([\d.]+)s)/.exec(line) ?? []
   // Other programs' locks come and go, and a backup works even if the store keeps its locks.
@@ -128,7 +128,7 @@ export function isHopeless(line: string, patienceMs: number): boolean {
   const staysSo = ['REPOSITORY_FULL', 'REPOSITORY_APPEND_ONLY', 'REPOSITORY_MISSING', 'REPOSITORY_DENIED']
   // The delays grow by half or double, so those so far add up to a few times this one.
   const delayMs = 1000 * (60 * Number(minutes) + Number(seconds))
-  return staysSo.includes(code ?? '') || UNTRUSTED.test(line) || delayMs > patienceMs / 10
+  return staysSo.includes(code ?? '') || UNTRUSTED.test(line) || delayMs > timeoutMs / 10
 }
 
 export function keepsLock(line: string): boolean {

@@ -22,7 +22,7 @@ export interface ResticRun {
   /** Whether this line of restic's standard error shows that it has nothing useful left to do. It is then killed. */
   readonly isOver?: ((line: string) => boolean) | undefined
   /** how long restic may make no progress */
-  readonly patienceMs: number
+  readonly timeoutMs: number
 }
 
 /** Time to remove its lock after SIGINT. */
@@ -61,7 +61,7 @@ export async function runRestic(run: ResticRun, clock: Clock, signal: AbortSigna
     complaints.push(...unwrapped(line).map((text) => text.slice(0, MAX_LINE_LENGTH)))
     complaints.splice(1, complaints.length - MAX_COMPLAINTS)
     if (run.isOver?.(line)) child.kill('SIGKILL')
-    else if (isHopeless(line, run.patienceMs)) giveUp('retries')
+    else if (isHopeless(line, run.timeoutMs)) giveUp('retries')
     else if (run.args[0] === 'backup' && reportedError(line) !== undefined) giveUp('unreadable')
   }
   for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure
@@ -107,17 +107,17 @@ async function interrupt(child: ChildProcessWithoutNullStreams, clock: Clock, en
   for (const stream of child.stdio) stream?.destroy()
 }
 
-/** Resolves with true if the process has neither moved data nor computed for `patienceMs`, and with false when it has ended. */
+/** Resolves with true if the process has neither moved data nor computed for `timeoutMs`, and with false when it has ended. */
 async function untilStalled(
   { pid }: ChildProcessWithoutNullStreams,
   isWaitingForUs: () => boolean,
-  { patienceMs, onWritten }: ResticRun,
+  { timeoutMs, onWritten }: ResticRun,
   clock: Clock,
   ended: AbortSignal,
 ): Promise<boolean> {
   let last = { bytes: 0, cpuTicks: 0 }
   // Counting the looks instead of reading a clock leaves out the time in which the whole machine stood still.
-  for (let idleMs = 0; idleMs < patienceMs; idleMs += WATCH_EVERY_MS) {
+  for (let idleMs = 0; idleMs < timeoutMs; idleMs += WATCH_EVERY_MS) {
     await sleep(realClock(clock), WATCH_EVERY_MS, ended)
     if (ended.aborted) return false
     const now = await workOf(pid)

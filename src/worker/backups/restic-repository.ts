@@ -25,7 +25,7 @@ export interface ResticRepositoryOptions {
   /** the folder for restic's cache of encrypted metadata; undefined: no cache */
   readonly cacheDirectory?: () => Promise<string>
   /** How long restic may make no progress while a user waits for an answer, and during a transfer. Default: 20 s and 2 minutes. */
-  readonly patience?: { readonly answerMs: number; readonly transferMs: number }
+  readonly timeouts?: { readonly answerMs: number; readonly transferMs: number }
   readonly clock: Clock
   readonly random: Random
 }
@@ -46,7 +46,7 @@ export interface Saved {
   readonly addedBytes: number
 }
 
-type Call = Omit<ResticRun, 'env' | 'patienceMs'> & { readonly isQuick?: boolean }
+type Call = Omit<ResticRun, 'env' | 'timeoutMs'> & { readonly isQuick?: boolean }
 
 interface Summary {
   readonly snapshot_id: string
@@ -54,7 +54,7 @@ interface Summary {
   readonly data_added: number
 }
 
-const PATIENCE = { answerMs: 20_000, transferMs: 120_000 }
+const TIMEOUTS = { answerMs: 20_000, transferMs: 120_000 }
 const MAX_OUTPUT_BYTES = 128 * 1024 * 1024
 const MAX_FORGOTTEN = 10_000
 /** restic's limit for `--read-data-subset` */
@@ -341,13 +341,13 @@ export class ResticRepository {
   }
 
   async #run(given: ResticAccess, call: Call, signal: AbortSignal): Promise<ResticEnd> {
-    const { cacheDirectory, patience = PATIENCE, clock } = this.#options
+    const { cacheDirectory, timeouts = TIMEOUTS, clock } = this.#options
     await this.#version.require()
     const cache = cacheDirectory ? [`--cache-dir=${await cacheDirectory()}`, '--cleanup-cache'] : ['--no-cache']
     const [name = '', ...rest] = call.args
-    const patienceMs = call.isQuick ? patience.answerMs : patience.transferMs
+    const timeoutMs = call.isQuick ? timeouts.answerMs : timeouts.transferMs
     const end = await runRestic(
-      { ...call, args: [name, ...given.args, ...cache, ...rest], env: given.env, patienceMs },
+      { ...call, args: [name, ...given.args, ...cache, ...rest], env: given.env, timeoutMs },
       clock,
       signal,
     )
