@@ -1,7 +1,7 @@
 // The decisions of `cluster create`, `add` and `remove`. soak/cluster-create.test.ts runs them on machines.
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import t from 'tap'
 import type { NodeJson } from '../../src/api/docker-json.ts'
 import { SSH_LABEL } from '../../src/api/settings/written.ts'
@@ -9,10 +9,14 @@ import { type HostAddress, type HostFacts, parseFacts } from '../../src/cli/comm
 import { loginText, parseLogin } from '../../src/cli/commands/cluster/hosts/login.ts'
 import { likelyLogins } from '../../src/cli/commands/cluster/hosts/node-logins.ts'
 import { findNode, planRemoval } from '../../src/cli/commands/cluster/remove/plan-removal.ts'
-import { readContext, saveContext, useContext } from '../../src/cli/commands/cluster/saved-context.ts'
+import { readContext, saveContext } from '../../src/cli/commands/cluster/saved-context.ts'
 import { chooseAddresses } from '../../src/cli/commands/cluster/setup/choose-addresses.ts'
 import { planSetup, type SetupStep, type Situation } from '../../src/cli/commands/cluster/setup/plan-setup.ts'
+import { resolveAddress } from '../../src/cli/docker/address.ts'
+import { contextFile, readDockerConfig } from '../../src/cli/docker/docker-config.ts'
+import { Flags } from '../../src/cli/line/flags.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { swarmctl } from './compose-run.ts'
 
 const SEEDS = 300
 const VERSION = '1.0.0'
@@ -360,16 +364,48 @@ t.test('no login reaches ssh as an option or a shell as code', async (t) => {
   for (const [text, shown] of Object.entries(texts)) t.equal(loginText(parseLogin(text)!), shown)
 })
 
-t.test('choosing a context keeps the other settings, and leaves a broken file alone', async (t) => {
-  const folder = join(t.testdir(), 'docker')
+t.test('swarmctl has a current context of its own, until docker is switched to another cluster', async (t) => {
+  const folder = t.testdir()
   const config = join(folder, 'config.json')
-  mkdirSync(folder)
+  const dockerUses = (currentContext?: string) => writeFileSync(config, JSON.stringify({ currentContext }))
+  const run = (line: string, more = {}) =>
+    swarmctl(line.split(' '), { DOCKER_CONFIG: folder, DOCKER_HOST: '', ...more })
+  const used = (environment = {}) =>
+    resolveAddress(new Flags(new Map()), environment, readDockerConfig(folder, t.fail)).contextName
   await saveContext(folder, 'prod', ['root@n1', 'n2:2222'])
   t.same(readContext(folder, 'prod')?.logins, ['root@n1', 'n2:2222'])
-  writeFileSync(config, '{"auths":{"a":{}}}')
-  t.ok(await useContext(folder, 'prod'))
-  t.same(JSON.parse(readFileSync(config, 'utf8')), { auths: { a: {} }, currentContext: 'prod' })
-  writeFileSync(config, '{"auths":')
-  t.notOk(await useContext(folder, 'prod'))
-  t.equal(readFileSync(config, 'utf8'), '{"auths":')
+  for (const name of ['staging', 'old']) await saveContext(folder, name, [`root@${name}`])
+  const colima = contextFile(folder, 'colima')
+  mkdirSync(dirname(colima))
+  writeFileSync(colima, '{"Endpoints":{"docker":{"Host":"unix:///Users/a/.colima/default/docker.sock"}}}')
+
+  dockerUses('old')
+  t.equal((await run('context use prod')).stdout, 'swarmctl now uses the context prod; docker stays with old\n')
+  t.equal(readFileSync(config, 'utf8'), '{"currentContext":"old"}')
+  t.equal(used(), 'prod')
+  t.equal(used({ DOCKER_CONTEXT: 'staging' }), 'staging')
+  t.equal(used({ DOCKER_CONTEXT: 'default' }), 'default')
+  t.equal(used({ DOCKER_HOST: 'tcp://127.0.0.1' }), 'default')
+  for (const [dockers, ours] of [
+    ['staging', 'staging'],
+    ['colima', 'prod'],
+    [undefined, 'prod'],
+  ]) {
+    dockerUses(dockers)
+    t.equal(used(), ours, `docker uses ${dockers}`)
+  }
+  t.match(
+    (await run('context use prod', { DOCKER_CONTEXT: 'old' })).stderr,
+    /DOCKER_CONTEXT overrides the context prod/,
+  )
+  t.match(await run('context use absent'), { exitCode: 1, stderr: /does not exist/ })
+
+  dockerUses('colima')
+  await run('context use default')
+  t.equal(used(), 'colima')
+  await run('context use prod')
+  rmSync(contextFile(folder, 'prod'))
+  t.equal(used(), 'colima', 'after "docker context rm"')
+  writeFileSync(join(folder, 'swarmctl.json'), '{')
+  t.throws(() => used(), /swarmctl.json: delete that file/)
 })

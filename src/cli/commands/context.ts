@@ -27,6 +27,7 @@ import { contextFile, contextTlsFolder, MANAGERS_KEY } from '../docker/docker-co
 import { CliError } from '../line/cli-error.ts'
 import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
 import { printListing, row } from '../output/listing.ts'
+import { contextUse } from './context-use.ts'
 import { accessText, rightsText, stacksText, warnOfUnreachableManagers, withUpgradeAdvice } from './rbac-shared.ts'
 
 const PATH = '/swarmd/access'
@@ -295,4 +296,5 @@ export const contextCommands: readonly Command[] = [
     operands: { min: 1, max: undefined },
     run: revoke,
   },
+  contextUse,
 ]

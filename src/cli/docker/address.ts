@@ -12,6 +12,7 @@ import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment, Flags } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
+import { currentContext } from './current-context.ts'
 import { contextFile, contextTlsFolder, type DockerConfig, MANAGERS_KEY } from './docker-config.ts'
 import { parseSshUrl } from './ssh-url.ts'
 
@@ -74,7 +75,7 @@ function chooseContext(
 ): string {
   if (flag) return flag
   if (hosts.length > 0 || environment.DOCKER_HOST) return 'default'
-  return environment.DOCKER_CONTEXT || config.currentContext || 'default'
+  return environment.DOCKER_CONTEXT || currentContext(config)
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Context } from '../command.ts'
 import { type Address, resolveAddress, SWARMD_SOCKET } from '../docker/address.ts'
 import { ApiClient, DaemonError, isDockerEngine } from '../docker/client.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
+import { currentContext } from '../docker/current-context.ts'
 import { readAll } from '../docker/daemon-link.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment, Flags } from '../line/flags.ts'
@@ -33,7 +34,7 @@ export class Connection {
     const isNamed = address.contextName !== 'default'
     const host = address.host.replace(/^unix:\/\/(.*)/, (_, path: string) => `unix://${resolve(path)}`)
     const others = otherFlags(globals)
-    const isImplied = !isNamed && host === `unix://${SWARMD_SOCKET}` && !config.currentContext
+    const isImplied = !isNamed && host === `unix://${SWARMD_SOCKET}` && currentContext(config) === 'default'
     this.fixedFlags = [...(isNamed ? ['--context', address.contextName] : ['-H', host]), ...others]
     const paths = PATH_VARIABLES.flatMap((name) => (environment[name] ? [[name, resolve(environment[name])]] : []))
     this.fixedEnvironment = { ...environment, ...(Object.fromEntries(paths) as Environment) }

@@ -1,7 +1,7 @@
 // Reads and writes the docker context through which this machine reaches a cluster's managers over ssh.
 
-import { existsSync, readFileSync, realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../../lib/errors.ts'
@@ -43,17 +43,12 @@ export async function saveContext(directory: string, name: string, logins: reado
     Metadata: { Description: 'swarmctl: over ssh', ...before.Metadata, [MANAGERS_KEY]: addresses },
     Endpoints: { ...before.Endpoints, docker: { Host: addresses[0], SkipTLSVerify: false } },
   }
-  await write(file, JSON.stringify(meta), 0o644)
-}
-
-/** Does what `docker context use` does. @returns false if config.json is broken, and so was left alone */
-export async function useContext(directory: string, name: string): Promise<boolean> {
-  const file = join(directory, 'config.json')
-  const config = readObject(file)
-  if (!config) return false
-  const text = `${JSON.stringify({ ...config, currentContext: name }, undefined, '\t')}\n`
-  await write(existsSync(file) ? realpathSync(file) : file, text, 0o600)
-  return true
+  try {
+    await makeFolderDurably(dirname(file), 0o755)
+    await writeFileDurably(file, JSON.stringify(meta), 0o644)
+  } catch (error) {
+    throw new CliError(`cannot save the context: ${errorMessage(error)}. Make the folder writable, or use --config`)
+  }
 }
 
 /** An absent or empty file is an empty object. Returns undefined for anything else that is no JSON object. */
@@ -66,13 +61,4 @@ function readObject(file: string): object | undefined {
   }
   const value = tryJson(text || '{}')
   return typeof value === 'object' && value !== null && !Array.isArray(value) ? value : undefined
-}
-
-async function write(file: string, text: string, mode: number): Promise<void> {
-  try {
-    await makeFolderDurably(dirname(file), 0o755)
-    await writeFileDurably(file, text, mode)
-  } catch (error) {
-    throw new CliError(`cannot save the context: ${errorMessage(error)}. Make the folder writable, or use --config`)
-  }
 }

@@ -7,9 +7,10 @@ import type { Command, Context } from '../../../command.ts'
 import { ApiClient, restrictedRole } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type Flag, type Flags, listType, switchType, textType, uintType } from '../../../line/flags.ts'
+import { useContext } from '../../context-use.ts'
 import { daemonAddress, loginText, requireLogin } from '../hosts/login.ts'
 import { choosePackages, packageFiles, packageFlag } from '../package/package-source.ts'
-import { readContext, saveContext, useContext } from '../saved-context.ts'
+import { readContext, saveContext } from '../saved-context.ts'
 import { type Goal, planSetup, type SetupPlan } from './plan-setup.ts'
 import { SetupRun, stepText } from './setup-run.ts'
 import { type FoundCluster, findCluster, readCluster, surveyHosts } from './survey.ts'
@@ -120,18 +121,10 @@ function dryRunText({ steps, contextLogins }: SetupPlan, contextName: string): s
   ].join('\n')
 }
 
-/** Makes the context the current one, and tries it as the next command will use it. @returns what does not work */
+/** Makes the context the current one of swarmctl, and tries it as the next command will use it. @returns what does not work */
 async function switchContext(context: Context, name: string, login: string): Promise<readonly string[]> {
-  const { config, environment, stdout, stderr, clock } = context
-  const variable = ['DOCKER_HOST', 'DOCKER_CONTEXT'].find((one) => environment[one] && environment[one] !== name)
-  const before = config.currentContext ?? 'default'
-  if (!(await useContext(config.directory, name))) {
-    stderr.write(`WARNING: config.json in ${config.directory} is broken, so pass "--context ${name}" to each command\n`)
-  } else if (variable !== undefined) {
-    stderr.write(`WARNING: ${variable} overrides the context ${name}: unset it\n`)
-  } else if (before !== name) {
-    stdout.write(`swarmctl and docker now use the context ${name}; "docker context use ${before}" switches back\n`)
-  }
+  const { clock } = context
+  await useContext(context, name)
   const address = { host: daemonAddress(login), tls: undefined, contextName: name }
   try {
     await new ApiClient(address, { apiVersion: undefined, note: () => {}, clock }).version()
@@ -149,7 +142,7 @@ export const clusterCreate: Command = {
   usage: '[OPTIONS] NAME [USER@]HOST[:PORT]...',
   summary: 'Install swarmd on hosts, form a cluster of them, and save a context for it',
   examples: `  swarmctl cluster create prod root@n1 root@n2 root@n3
-  swarmctl cluster create --dry-run --advertise-addr 10.0.0.0/24 prod deploy@n1 deploy@n2 deploy@n3`,
+  swarmctl cluster create --dry-run --advertise-addr 10.0.0.0/24 prod n1 n2 n3`,
   flags: [
     ...commonFlags,
     {

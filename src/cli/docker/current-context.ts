@@ -1,0 +1,47 @@
+// swarmctl can have a current context of its own, so that it works on a cluster while `docker build` and `docker ps` stay on this machine.
+// docker drops unknown fields from config.json, so the choice has its own file.
+
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { tryJson } from '../../lib/encoding/try-json.ts'
+import { CliError } from '../line/cli-error.ts'
+import { contextFile, type DockerConfig } from './docker-config.ts'
+
+export interface ContextChoice {
+  readonly context: string
+  /** docker's current context at the time of the choice */
+  readonly dockerContext: string
+}
+
+/** @param directory ~/.docker or the value of --config */
+export function choiceFile(directory: string): string {
+  return join(directory, 'swarmctl.json')
+}
+
+/**
+ * Returns swarmctl's own context, unless a later `docker context use` has selected another daemon. An engine on this machine does not count
+ * as one, because Colima and Docker Desktop switch the context whenever they start or stop.
+ * @throws {CliError} if the file is damaged, because docker's context may lead to another cluster
+ */
+export function currentContext({ directory, currentContext: dockers = 'default' }: DockerConfig): string {
+  const file = choiceFile(directory)
+  if (!existsSync(file)) return dockers
+  const { context, dockerContext } = (readJson(file) ?? {}) as Partial<ContextChoice>
+  if (typeof context !== 'string') throw new CliError(`cannot read the current context from ${file}: delete that file`)
+  if (!existsSync(contextFile(directory, context))) return dockers
+  return dockers === dockerContext || isLocalEngine(directory, dockers) ? context : dockers
+}
+
+function isLocalEngine(directory: string, name: string): boolean {
+  if (name === 'default') return true
+  const meta = readJson(contextFile(directory, name)) as { Endpoints?: { docker?: { Host?: string } } } | undefined
+  return /^npipe:|^unix:.*\/docker\.sock$/.test(meta?.Endpoints?.docker?.Host ?? '')
+}
+
+function readJson(file: string): unknown {
+  try {
+    return tryJson(readFileSync(file, 'utf8'))
+  } catch {
+    return undefined
+  }
+}
