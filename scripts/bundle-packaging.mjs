@@ -1,7 +1,7 @@
 // The texts that swarmctl needs to install its own version on a host (src/cli/commands/cluster/package/own-programs.ts).
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 
-const SCRIPTS = ['install.sh', 'uninstall.sh', 'pack.sh', 'man-page.mjs']
+const SCRIPTS = ['install.sh', 'uninstall.sh', 'pack.sh']
 
 /** Returns the texts by their paths in a release's archive. git may have given them CRLF on Windows, which no shell reads. */
 export function bundlePackaging() {

@@ -27,6 +27,7 @@ if [ ! -x "$folder/bin/node" ]; then
   sum=$(node -p 'crypto.createHash("sha512").update(fs.readFileSync(0)).digest("base64")' <"$file")
   [ "$sum" = "$(pinned "packages['$arch'].sha512")" ] || fail "$name@$version is not the Node.js that was expected"
   tar -xzf "$file" -C "$work" package/bin/node package/LICENSE
+  mv "$file" "$work/package/npm.tgz" # "swarmctl cluster" uploads it as it is
   rm -rf "$folder"
   mv "$work/package" "$folder"
 fi

@@ -20,7 +20,7 @@ fail() {
   echo "install: $1" >&2
   exit 1
 }
-for file in swarmctl.mjs swarmctl-launcher.cjs swarmd.mjs swarmd-net.mjs; do
+for file in swarmctl.mjs swarmctl-launcher.cjs swarmd.mjs swarmd-net.mjs swarmctl.1.txt; do
   [ -f "dist/$file" ] || fail "dist/$file is missing: run \"make build\" first"
 done
 if [ -z "$dest" ] && [ "$(id -u)" != 0 ] && ! [ -w "$prefix" ]; then
@@ -28,12 +28,10 @@ if [ -z "$dest" ] && [ "$(id -u)" != 0 ] && ! [ -w "$prefix" ]; then
 fi
 if [ -f dist/node ]; then
   node=$libexec/node
-  tool=$PWD/dist/node
-  # When packaging for another architecture, dist/node does not run here.
-  "$tool" --version >/dev/null 2>&1 || tool=$(command -v node) || fail "dist/node does not run on this machine ($(uname -m))"
+  # A package may be for another architecture.
+  [ -n "$dest" ] || dist/node --version >/dev/null 2>&1 || fail "dist/node does not run on this machine ($(uname -m))"
 else
   node=$(command -v node) || fail "Node.js 20.19 or newer is needed, and no node is in PATH"
-  tool=$node
 fi
 
 # Each new path is written to the manifest before it is created, so that uninstall.sh also works after an interrupted installation.
@@ -81,24 +79,19 @@ for addon in dist/classic-level-*.node; do place 755 "$libexec/${addon#dist/}" <
 for program in swarmctl swarmd swarmd-net; do
   # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle.mjs.
   sed "1s|.*|#!$node --|" "dist/$program.mjs" | place_program "$program.mjs"
-  [ ! -f "dist/$program.mjs.LEGAL.txt" ] || place 644 "$libexec/$program.mjs.LEGAL.txt" <"dist/$program.mjs.LEGAL.txt"
 done
+# the licenses, and the manual that "swarmctl cluster" passes on to hosts
+for text in dist/*.txt; do place 644 "$libexec/${text#dist/}" <"$text"; done
 sed "1s|.*|#!$node --|" dist/swarmctl-launcher.cjs | place 755 "$libexec/swarmctl-launcher.cjs"
 link ../libexec/swarmctl/swarmctl-launcher.cjs "$prefix/bin/swarmctl"
 for program in swarmd swarmd-net; do link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"; done
 rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt "$dest$libexec"/swarmctl.cache* # of released versions
 
-complete() { # SHELL TARGET
-  local script
-  if script=$("$tool" -- dist/swarmctl.mjs completion "$1" 2>/dev/null) && [ -n "$script" ]; then
-    place 644 "$2" <<<"$script"
-  fi
-}
-complete bash "$prefix/share/bash-completion/completions/swarmctl"
-complete zsh "$prefix/share/zsh/site-functions/_swarmctl"
-complete fish "$prefix/share/fish/vendor_completions.d/swarmctl.fish"
+place 644 "$prefix/share/bash-completion/completions/swarmctl" <dist/completion.bash.txt
+place 644 "$prefix/share/zsh/site-functions/_swarmctl" <dist/completion.zsh.txt
+place 644 "$prefix/share/fish/vendor_completions.d/swarmctl.fish" <dist/completion.fish.txt
 for page in swarmctl.1 swarmd.8 swarmd-net.8; do
-  "$tool" scripts/man-page.mjs "$page" | place 644 "$prefix/share/man/man${page##*.}/$page"
+  place 644 "$prefix/share/man/man${page##*.}/$page" <"dist/$page.txt"
 done
 
 echo "installed swarmctl and swarmd below $dest$prefix"

@@ -37,11 +37,11 @@ build() {
 
   mkdir -p "$stage/dist" "$stage/scripts"
   # With both addons, "swarmctl cluster" can install on hosts of the other architecture.
-  cp dist/*.mjs dist/*.cjs dist/*.LEGAL.txt dist/*.node "$stage/dist"
+  cp dist/*.mjs dist/*.cjs dist/*.txt dist/*.node "$stage/dist"
   cp "$node/bin/node" "$stage/dist/node"
   cp "$node/LICENSE" "$stage/dist/node.LICENSE"
   cp -r packaging "$stage/packaging"
-  cp scripts/{install,uninstall,pack}.sh scripts/man-page.mjs "$stage/scripts"
+  cp scripts/{install,uninstall,pack}.sh "$stage/scripts"
   cp -r LICENSE README.md CHANGELOG.md docs compose-examples "$stage"
   for script in install uninstall; do
     printf '#!/bin/sh\nexec "$(dirname "$0")/scripts/%s.sh"\n' $script >"$stage/$script.sh"

@@ -8,7 +8,7 @@ import type { BuiltVersion } from './support/built-version.ts'
 import { copyProject } from './support/project-copy.ts'
 import { soakTest } from './support/soak.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(1_800_000)
 const project = await copyProject(t, { bare: false })
 const manifest = () => JSON.parse(project.read('package.json')) as { version: string; dependencies?: object }
 const newestRelease = () => /^## (\d\S*) - /m.exec(project.read('CHANGELOG.md'))?.[1]

@@ -263,7 +263,7 @@ t.test('runs that are killed at any step, with any order and part of the hosts, 
   t.same([...killedAt].sort(), ['end', 'grant', 'init', 'install', 'join', 'promote', 'remember', 'reserve'])
 })
 
-t.test('the first hosts become managers', async (t) => {
+t.test('the first hosts become managers, as many as --managers says', async (t) => {
   const roles = (count: number, managers?: number) =>
     plan(
       Array.from({ length: count }, (_, at) => host(count - at)),

@@ -50,7 +50,7 @@ export async function copyProject(
     GIT_AUTHOR_NAME: 'release',
     GIT_COMMITTER_NAME: 'release',
   }
-  const run = async (...argv: readonly string[]) => (await must(argv, { cwd: path, env })).trim()
+  const run = async (...argv: readonly string[]) => (await must(argv, { cwd: path, env, timeoutMs: 900_000 })).trim()
   await run('git', 'init', '--quiet')
   await run('git', 'add', '--all')
   await run('git', 'commit', '--quiet', '--message', 'a copy')

@@ -38,6 +38,7 @@ export async function nodeArchive(
   const cached = join(context.environment.HOME || homedir(), '.cache', 'swarmctl', `node-${name}.tgz`)
   if (existsSync(cached)) return readFileSync(cached)
   const fetched = join(programs, '..', '.build', 'tools', 'node', name)
+  if (existsSync(join(fetched, 'npm.tgz'))) return readFileSync(join(fetched, 'npm.tgz'))
   const isOwn = process.platform === 'linux' && process.arch === (architecture === 'amd64' ? 'x64' : architecture)
   const local = [
     ...(isOwn ? [[join(programs, 'node'), join(programs, 'node.LICENSE')] as const] : []),

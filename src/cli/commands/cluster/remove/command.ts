@@ -21,7 +21,8 @@ import { findNode, isReachable, otherManagers, planRemoval, type RemovalStep } f
 const POLL_MS = 200
 const SETTLE_MS = 120_000
 const INTERRUPTED = 130
-const NOT_TOLD = 'Its machine was not told. If it still exists, run "swarmctl swarm leave --force" there.\n'
+const NOT_TOLD =
+  'Its machine was not told. If it still exists, save the data that you need, then run "swarmctl swarm leave --force" there.\n'
 
 const TEXTS: Readonly<Record<RemovalStep, string>> = {
   drain: 'move its tasks and volumes to other nodes',

@@ -67,7 +67,7 @@ function majorityRefusal(node: NodeJson, nodes: readonly NodeJson[]): string | u
   if (others.length === 0) {
     return nodes.length > 1
       ? `${name} is the last manager: first run "swarmctl node promote NODE" for another node`
-      : `${name} is the last node. To end the cluster with its services and secrets, run "swarmctl swarm leave --force" there`
+      : `${name} is the last node: run "swarmctl cluster add --role manager HOST" first. To end the cluster with its services and secrets, run "swarmctl swarm leave --force" there`
   }
   const away = others.filter((other) => !isReachable(other))
   if (2 * (others.length - away.length) > others.length) return undefined

@@ -130,7 +130,7 @@ function checkMembership({ goal, cluster, failures }: Situation, host: HostFacts
         : []
     case 'joining':
       return [
-        `${login}: it is still joining a cluster. Try again, or end that with "swarmctl swarm leave --force" there`,
+        `${login}: it is still joining a cluster. Wait and try again, or end that with "swarmctl swarm leave --force" there`,
       ]
     case 'unusable':
       return [`${login}: it has the state of a cluster, but cannot use it: ${membership.why}`]
