@@ -2,7 +2,6 @@
 
 import t from 'tap'
 import { HOLD_LABEL, ROLLOUT_LABEL, type RolloutKind, rolloutOf } from '../../src/api/rollout.ts'
-import { nextStep } from '../../src/cli/commands/cluster/rolling/next-step.ts'
 import { type RolloutOptions, RolloutRun } from '../../src/cli/commands/cluster/rolling/rollout-run.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -188,13 +187,6 @@ t.test('the machine on which the client runs reboots last', async (t) => {
   const world = three()
   await roll(world, 'reboot', { reach: { nodeIds: ['n1', 'n2', 'n3', 'n4'], ownNodeId: 'n4' } })
   t.same(world.changed, ['n2', 'n3', 'n1', 'n4'])
-})
-
-t.test('a locked manager does not wait for the end of its installation', async (t) => {
-  const turn = { nodeId: 'n1', bootId: '0' }
-  const rollout = { kind: 'upgrade', runId: '', startedAt: '', tolerated: {}, doneNodeIds: [], turn } as const
-  const host = { nodeId: 'n1', state: { kind: 'installing', membership: 'locked' } } as const
-  t.equal(nextStep({ rollout, cluster: 'no leader', host, attempts: {}, isForced: false }).kind, 'unlock')
 })
 
 t.test('a damaged label counts as no rollout', async (t) => {

@@ -19,6 +19,9 @@ const EXCUSED: Readonly<Record<string, number>> = {
   // Docker's words
   'daemon/api/cluster/swarm/retirement-routes.ts': 1,
   'manager/control/cluster/cluster.ts': 2,
+  // shell scripts that remove their own temporary folders
+  'cli/commands/cluster/package/install-package.ts': 1,
+  'cli/commands/cluster/rolling/host-scripts.ts': 2,
   // names of flags
   'cli/commands/swarm/commands.ts': 1,
   'daemon/api/cluster/swarm/swarm-routes.ts': 1,

@@ -5,13 +5,14 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import t, { type Test } from 'tap'
 import { DebianLab } from '../../lab/debian-lab.ts'
 import type { DebianMachine } from '../../lab/debian-machine.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 
@@ -53,15 +54,19 @@ const eventually = (look: () => Promise<boolean>): Promise<unknown> =>
 const install =
   'cat >/tmp/old.deb; apt-get install -qq /tmp/old.deb; rm /tmp/old.deb; echo "# mine" >>/etc/default/swarmd'
 await Promise.all(lab.machines.map((machine) => sh(machine, install, readFileSync(released))))
-await sh(n1, 'swarmctl swarm init --dispatcher-heartbeat 30s')
+await sh(n1, 'swarmctl swarm init --dispatcher-heartbeat 30s --autolock')
+const unlockKey = Buffer.from(await sh(n1, 'swarmctl swarm unlock-key -q'))
 const token = await sh(n1, 'swarmctl swarm join-token -q manager')
 for (const machine of [n2, n3]) await sh(machine, `swarmctl swarm join --token ${token} ${n1.address}:2377`)
-// Both replicas begin on n2.
+// Both replicas of web begin on n2. The volume of db is on n1, and its copy on n2.
 await sh(
   n1,
   `for node in n1 n3; do swarmctl node update --availability pause $node; done
   swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 hello:1
   swarmctl node update --availability active n1
+  swarmctl service create -q --no-resolve-image --name db --mount src=data,dst=/data,volume-label=io.swarmctl.copies=1 hello:1
+  echo kept >"$(docker volume inspect -f '{{.Mountpoint}}' data)/file"
+  swarmctl volume copy data n2
   swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3`,
 )
 const before = await containers()
@@ -119,6 +124,19 @@ async function withKills(t: Test, words: readonly string[]): Promise<number> {
   }
 }
 
+/** Kills the client as soon as a host installs, and waits until that host has finished alone. */
+async function leaveHostAlone(t: Test, words: readonly string[]): Promise<void> {
+  const { code, output } = await cluster(t, words, (text) => text.includes('is being installed'))
+  t.equal(code, null)
+  const host = lab.machine(/(n\d): waiting: the package/.exec(output)?.[1] ?? '')
+  const places = '/proc/[0-9]*/cmdline /proc/[0-9]*/environ /run/s* /tmp /var/log /var/backups'
+  const search = `grep -rlsF -D skip -f - ${places} || :`
+  t.equal(await sh(host, search, unlockKey), '', 'no file or command line has the unlock key')
+  const left = 'systemctl list-units --quiet swarmctl-upgrade.service; find /run -maxdepth 1 -name "swarmctl-*"'
+  t.ok(await eventually(async () => (await sh(host, left)) === ''), 'the unit and its pipe are gone')
+  t.equal(await sh(host, 'swarmctl info --format {{.Swarm.LocalNodeState}}'), 'active', 'the host has unlocked swarmd')
+}
+
 async function isUndisturbed(t: Test): Promise<void> {
   t.same(await containers(), before, 'no task has restarted')
   const { answered, lost } = await loadWithout()
@@ -139,8 +157,7 @@ t.test('a node whose new swarmd does not start gets the old one back, also witho
   writeFileSync(swarmd, `${readFileSync(swarmd, 'utf8').split('\n')[0]}\nthrow new Error('a broken build')\n`)
   await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, broken])
   const upgrade = ['upgrade', '--package', broken]
-  t.equal((await cluster(t, upgrade, (text) => text.includes('is being installed'))).code, null)
-  await eventually(async () => (await n2.exec(['systemctl', 'is-active', 'swarmctl-upgrade'])).code !== 0)
+  await leaveHostAlone(t, upgrade)
   t.same(await versions(), [OLD, OLD, OLD])
   t.match(await cluster(t, upgrade), {
     code: 1,
@@ -150,7 +167,7 @@ t.test('a node whose new swarmd does not start gets the old one back, also witho
 })
 
 t.test('an upgrade unlocks the managers, and holds the feature level', async (t) => {
-  await ctl('swarm', 'update', '--autolock')
+  await leaveHostAlone(t, ['upgrade'])
   t.match(await cluster(t, ['upgrade']), { code: 0, output: /Upgraded 3 nodes/ })
   const own = (await must(lab.clientArgv(['swarmctl', '--version']))).trim().split(' ').at(-1)
   t.same(await versions(), [own, own, own])
@@ -175,14 +192,13 @@ t.test('a rollback loses nothing, and the old version reads the backup', async (
 })
 
 t.test('an upgrade whose client is killed at each step finishes', async (t) => {
-  // Nobody unlocks a manager while the client is dead.
-  await ctl('swarm', 'update', '--autolock=false')
   const cache = join(n1.disk, 'var/cache/swarmctl')
   const built = join(cache, readdirSync(cache).find((name) => /^swarmctl_.*\.deb$/.test(name)) ?? '')
   t.ok((await withKills(t, ['upgrade', '--package', built])) >= 4)
   t.equal(new Set([...(await versions()), OLD]).size, 2)
   t.same(await onAll('tail -n 1 /etc/default/swarmd'), Array(3).fill('# mine'))
   t.match(await cluster(t, ['upgrade', '--package', released]), { code: 1, output: /is newer than/ })
+  t.same(await onAll('ls /var/cache/swarmctl'), Array(3).fill(`install.log\n${basename(built)}`), 'one package stays')
   t.equal((await cluster(t, ['upgrade', '--finish'])).code, 0)
   t.ok(await eventually(async () => (await lab.client(line([...READINESS, 'hello:1']))).code === 0))
   await isUndisturbed(t)
@@ -193,7 +209,8 @@ t.test(
   async (t) => {
     t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
     await sh(n3, 'touch /run/reboot-required')
-    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), { code: 0, output: /order:\n {2}n3$/ })
+    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), { code: 0, output: /order:\n {2}n3$/m })
+    t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
     const earlier = await bootIds()
     t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
     t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
@@ -208,8 +225,12 @@ t.test(
     )
     t.same(
       (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
-      [1, 1, 0],
+      [2, 1, 0],
     )
+    const db = '$(docker ps -qf name=db)'
+    t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
+    const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
+    t.match(volume, { Node: 'n1', Copies: [{ Node: 'n2' }] })
     const { answered, lost } = await loadWithout()
     t.same(lost, [], `none of ${answered} requests is lost`)
   },

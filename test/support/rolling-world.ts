@@ -210,7 +210,7 @@ export class RollingWorld {
 
 function hostState({ state, boots, version, fault }: Machine, needsChange: boolean): HostState {
   if (state === 'off') return { kind: 'silent', why: 'it does not answer over ssh' }
-  if (state === 'installing') return { kind: 'installing', membership: '' }
+  if (state === 'installing') return { kind: 'installing' }
   const membership = state === 'locked' ? state : 'active'
   return { kind: 'seen', bootId: String(boots), needsChange, membership, version, failure: fault ?? '' }
 }

@@ -47,6 +47,9 @@ if [ -n "$missing" ] || ! apt_install; then
   apt_install $available || { has_engine && apt_install; }
 fi`
 
+/** A package that was staged after `$file` may belong to another run, which is still to install it. */
+const REMOVE_EARLIER = `find ${PACKAGE_FOLDER} -maxdepth 1 -type f ! -newer "$file" ! -samefile "$file" ! -name install.log -delete`
+
 const WITH_RPM = `if rpm -q swarmctl >/dev/null; then rpm -U --oldpackage --replacepkgs "$file"; else dnf install -y "$file"; fi`
 
 const WITH_SCRIPT = `if rpm -q swarmctl >/dev/null 2>&1 || dpkg-query -S /usr/bin/swarmd >/dev/null 2>&1; then
@@ -84,7 +87,7 @@ mv -f ./*.deb ${shellWord(path)}`
 export function installScript(path: string): string {
   const install = path.endsWith('.deb') ? WITH_APT : path.endsWith('.rpm') ? WITH_RPM : WITH_SCRIPT
   const log = `${PACKAGE_FOLDER}/install.log`
-  return `file=${shellWord(path)} flock --close ${INSTALL_LOCK} sh -euc ${shellWord(`exec >${log} 2>&1 </dev/null\n${install}`)} || {
+  return `file=${shellWord(path)} flock --close ${INSTALL_LOCK} sh -euc ${shellWord(`exec >${log} 2>&1 </dev/null\n${REMOVE_EARLIER}\n${install}`)} || {
   tail -n 10 ${log} >&2
   echo "The installation failed; ${log} has all its output." >&2
   exit 1

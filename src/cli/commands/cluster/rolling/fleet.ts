@@ -9,11 +9,11 @@ import { formatTime } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type Flag, type Flags, positiveDurationType, switchType } from '../../../line/flags.ts'
-import { HostError, type HostShell, keepHostError } from '../hosts/host-shell.ts'
+import { HostError, type HostShell, keepHostError, type RunOptions } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
 import { nodeName, openNodes, sshFlag } from '../hosts/node-logins.ts'
 import { ShellOpener } from '../hosts/open-shells.ts'
-import { type ClusterState, isReady } from './cluster-state.ts'
+import { type ClusterState, isReady, nodeOf } from './cluster-state.ts'
 import { firstBackup } from './first-backup.ts'
 import { flawsOf, majorityRisks } from './flaws.ts'
 import { lookScript, parseLook } from './host-scripts.ts'
@@ -61,6 +61,8 @@ export class Fleet {
   readonly #opener: ShellOpener
   readonly #shells = new Map<string, HostShell>()
   readonly #leftOut = new Map<string, string>()
+  /** as of the last change, because it cannot be read while a locked manager is missing from the majority */
+  #unlockKey = ''
 
   private constructor(context: Context, flags: Flags, kind: RolloutKind, managers: ManagerAccess, state: ClusterState) {
     const stored = rolloutOf(state.swarm.Spec)
@@ -168,21 +170,17 @@ export class Fleet {
   async roll(work: HostWork, { ownNodeId, ...hold }: RollOptions): Promise<void> {
     const [context, flags, kind] = [this.#context, this.#flags, this.#kind]
     const { swarm } = this.state
-    const client = await context.client()
-    const { UnlockKey } = swarm.Spec.EncryptionConfig?.AutoLockManagers
-      ? await client.json<{ readonly UnlockKey: string }>('GET', '/swarm/unlockkey')
-      : { UnlockKey: '' }
+    const failure = await this.#readUnlockKey()
+    if (failure !== undefined) throw new CliError(failure)
     if (!this.interrupted?.turn) {
       const managers = this.#managerShells()
       this.say(`Backup: ${await firstBackup(context, { swarm, kind, stamp: this.stamp, managers })}`)
     }
     const hosts: Hosts = {
       look: (nodeId) => this.look(nodeId, work.needs(nodeId)),
-      change: async (nodeId, bootId) => {
-        const output = await this.#run(nodeId, work.change(nodeId, bootId))
-        return typeof output === 'string' ? undefined : output.message
-      },
-      unlock: (nodeId) => this.#unlock(nodeId, UnlockKey),
+      change: async (nodeId, bootId) =>
+        (await this.#readUnlockKey()) ?? this.change(nodeId, work.change(nodeId, bootId)),
+      unlock: (nodeId) => this.#unlock(nodeId),
       ...(work.undo && { undo: work.undo }),
     }
     const timeout = flags.duration('timeout')
@@ -198,6 +196,16 @@ export class Fleet {
       say: (node, text) => this.say(`${node}: ${text}`),
       ...hold,
     }).run()
+  }
+
+  /**
+   * Runs a script that restarts swarmd. Only a manager gets the unlock key, and not for a reboot, which nothing in memory outlasts.
+   * @returns why it has failed
+   */
+  async change(nodeId: string, script: string): Promise<string | undefined> {
+    const needsKey = this.#kind !== 'reboot' && nodeOf(this.state, nodeId)?.ManagerStatus
+    const output = await this.#run(nodeId, script, { input: [Buffer.from(`${needsKey ? this.#unlockKey : ''}\n`)] })
+    return typeof output === 'string' ? undefined : output.message
   }
 
   say(line: string): void {
@@ -224,15 +232,24 @@ export class Fleet {
     return failures
   }
 
-  #run(nodeId: string, script: string): Promise<string | HostError> {
+  #run(nodeId: string, script: string, options?: RunOptions): Promise<string | HostError> {
     return this.shell(nodeId)
-      .then((shell) => shell.run(script))
+      .then((shell) => shell.run(script, options))
       .catch(keepHostError)
   }
 
-  async #unlock(nodeId: string, UnlockKey: string): Promise<string | undefined> {
+  /** @returns why it has failed */
+  async #readUnlockKey(): Promise<string | undefined> {
+    const answer = await this.managers.unlockKey()
+    if (typeof answer === 'string') return answer
+    this.#unlockKey = answer.UnlockKey
+    return undefined
+  }
+
+  async #unlock(nodeId: string): Promise<string | undefined> {
+    const body = { UnlockKey: this.#unlockKey }
     try {
-      await (await this.shell(nodeId)).client().text('POST', '/swarm/unlock', { body: { UnlockKey } })
+      await (await this.shell(nodeId)).client().text('POST', '/swarm/unlock', { body })
       return undefined
     } catch (error) {
       if (error instanceof CliError) return error.message

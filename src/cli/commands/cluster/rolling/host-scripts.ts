@@ -17,6 +17,7 @@ export interface Build {
 const UNIT = 'swarmctl-upgrade'
 const START_SECONDS = 90
 const STEADY_SECONDS = 3
+const HANDOVER_SECONDS = 60
 
 /** The first line of swarmd.mjs names the host's Node.js. The second has the package's version, from 0.4.0 on. */
 const COMMON = `hash_of() { tail -n +2 | sha256sum | cut -c-32; }
@@ -68,12 +69,19 @@ starts() {
   while [ "$(now)" -lt $end ] && [ $starts -lt 6 ] && ! systemctl is-failed --quiet swarmd; do
     pid=$(systemctl show --property MainPID --value swarmd)
     [ "$pid" = "$last" ] || { last=$pid steady=0 starts=$((starts + 1)); }
-    case $(membership) in active | locked | pending) steady=$((steady + 1)) ;; *) steady=0 ;; esac
+    case $(membership)/\${key:+key} in active/* | pending/* | locked/) steady=$((steady + 1)) ;; *) steady=0 ;; esac
     [ $steady -le ${STEADY_SECONDS} ] || return 0
     sleep 1
   done
   return 1
 }`
+
+/**
+ * Reads the unlock key from the pipe `$1`, and unlocks swarmd after each start, until systemd ends the unit. It runs beside the
+ * installation, which may go on for long after it has restarted swarmd. `echo` is part of the shell, so no command line has the key.
+ */
+const KEEP_UNLOCKED = `key=$(timeout ${HANDOVER_SECONDS} cat "$1")
+[ -z "$key" ] || while sleep 1; do echo "$key" | timeout 30 ${HOST_SWARMCTL} swarm unlock >/dev/null 2>&1 || :; done &`
 
 /** Sets `dir` to the folder with the packages from before this upgrade. `first` names the oldest, and `last` the newest. */
 function inFolder(holdId: string): string {
@@ -84,7 +92,7 @@ function keptFolder(holdId: string): string {
   return `${BACKUP_FOLDER}/packages-${holdId.replace(/\W/g, '_').slice(0, 64)}`
 }
 
-/** Prints the hash of the staged package's swarmd, and `older` if the installed one is newer. */
+/** Prints the hash of the staged package's swarmd, and `older` if the installed one is newer. A package that is refused is removed. */
 export function examineScript(path: string): string {
   const pick = `--ignore-zeros --wildcards '*/swarmd.mjs'`
   const extract = path.endsWith('.deb')
@@ -95,10 +103,10 @@ export function examineScript(path: string): string {
   return `${COMMON}
 file=${shellWord(path)}
 trap 'rm -f "$file.$$"' EXIT
-${extract} >"$file.$$" || { echo "$file is no package of swarmctl" >&2; exit 1; }
+${extract} >"$file.$$" || { rm "$file"; echo "$file is no package of swarmctl" >&2; exit 1; }
 hash_of <"$file.$$"
 offered=$(order_of <"$file.$$")
-[ "$({ program | order_of; echo "$offered"; } | sort -V | tail -n 1)" = "$offered" ] || echo older`
+[ "$({ program | order_of; echo "$offered"; } | sort -V | tail -n 1)" = "$offered" ] || { rm "$file"; echo older; }`
 }
 
 /** Prints something if this upgrade has changed the host. */
@@ -126,7 +134,7 @@ export function needsReboot(onlyIfRequired: boolean): string {
 /** @param needs a script that defines `needs_change` */
 export function lookScript(needs: string): string {
   return `${needs}
-! systemctl is-active --quiet ${UNIT} || { printf 'installing\\n\\n%s\\n' "$(membership)"; exit; }
+! systemctl is-active --quiet ${UNIT} || { echo installing; exit; }
 if needs_change; then need=needed; else need=unneeded; fi
 echo $need
 cat /proc/sys/kernel/random/boot_id
@@ -137,7 +145,7 @@ cat "\${dir:-/nonexistent}/failure" 2>/dev/null || :`
 
 export function parseLook(output: string): HostState {
   const [need, bootId = '', membership = '', version = '', ...rest] = output.split('\n')
-  if (need === 'installing') return { kind: 'installing', membership }
+  if (need === 'installing') return { kind: 'installing' }
   const failure =
     rest
       .map((line) => line.replace(/\p{Cc}/gu, ' '))
@@ -168,6 +176,7 @@ if ! (${installScript(build.path)}) 2>"$dir/errors"; then
   why="the package cannot be installed"
 elif ! starts; then
   why="the new swarmd does not start"
+  [ "$(membership)" != locked ] || why="the new swarmd cannot be unlocked"
   journalctl --identifier swarmd --lines 12 --output cat --no-pager >"$dir/errors" || :
 else
   rm "$dir/installing"
@@ -193,14 +202,22 @@ rm "$dir/installing" "$dir/failure"`,
   )
 }
 
-/** Runs `work` as a unit, unless that unit runs already or the host needs no change. */
+/**
+ * Runs `work` as a unit, unless that unit runs already or the host needs no change. The script's input is one line, with the unlock key or
+ * empty. The unit gets it through a named pipe, because systemd writes a unit's arguments and environment into a file.
+ */
 function detached(needs: string, work: string): string {
-  const whole = `set -eu\n${needs}\n${RESTORE_AND_WATCH}\nneeds_change || exit 0\nexec >"$dir/log" 2>&1\n${work}\n`
+  const whole = `set -eu\n${needs}\n${RESTORE_AND_WATCH}\n${KEEP_UNLOCKED}\nneeds_change || exit 0\nexec >"$dir/log" 2>&1\n${work}\n`
   return `${needs}
+read -r key
 ! systemctl is-active --quiet ${UNIT} || exit 0
 install -d -m 700 ${BACKUP_FOLDER}
 mkdir -p "$dir"
 printf %s ${shellWord(whole)} >"$dir/script.$$"
 mv "$dir/script.$$" "$dir/script"
-systemd-run --quiet --collect --unit=${UNIT} --setenv=PATH="$PATH" --setenv=HOME=/root --setenv=LC_ALL=C sh "$dir/script"`
+pipe=/run/${UNIT}.$$
+trap 'rm -f "$pipe"' EXIT
+mkfifo -m 600 "$pipe"
+systemd-run --quiet --collect --unit=${UNIT} --setenv=PATH="$PATH" --setenv=HOME=/root --setenv=LC_ALL=C sh "$dir/script" "$pipe"
+echo "$key" | timeout ${HANDOVER_SECONDS} tee "$pipe" >/dev/null`
 }

@@ -52,6 +52,15 @@ export class ManagerAccess implements Managers {
     )
   }
 
+  /** The key is empty without autolock. It is not asked for then, because the audit log records that request. */
+  unlockKey(): Promise<{ readonly UnlockKey: string } | string> {
+    return this.#attempt(async (client, signal) => {
+      const { Spec } = await client.json<SwarmJson>('GET', '/swarm', { signal })
+      if (!Spec.EncryptionConfig?.AutoLockManagers) return { UnlockKey: '' }
+      return client.json<{ readonly UnlockKey: string }>('GET', '/swarm/unlockkey', { signal })
+    }, this.#ways.length)
+  }
+
   /** @throws {DaemonError} if the user lacks the right */
   async #attempt<T>(work: (client: ApiClient, signal: AbortSignal) => Promise<T>, tries = 1): Promise<T | string> {
     const limit = new AbortController()

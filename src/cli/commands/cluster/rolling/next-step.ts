@@ -21,10 +21,7 @@ export interface SeenHost {
   readonly failure: string
 }
 
-export type HostState =
-  | SeenHost
-  | { readonly kind: 'silent'; readonly why: string }
-  | { readonly kind: 'installing'; readonly membership: string }
+export type HostState = SeenHost | { readonly kind: 'silent'; readonly why: string } | { readonly kind: 'installing' }
 
 /** The nodes that this run can change. */
 export interface Reach {
@@ -87,9 +84,8 @@ export function nextStep(situation: Situation): Step {
   // The user has removed a node that did not come back.
   if (typeof cluster !== 'string' && !nodeOf(cluster, nodeId)) return { kind: 'skip', nodeId }
   if (state.kind === 'silent') return wait(rollout.turn ? 'node' : 'cluster', [state.why])
-  // A locked manager is unlocked at once, also while its host still watches it: after a minute away, its tasks would be replaced.
-  if (rollout.turn && state.membership === 'locked') return { kind: 'unlock', nodeId }
   if (state.kind === 'installing') return wait('cluster', ['the package is being installed'])
+  if (rollout.turn && state.membership === 'locked') return { kind: 'unlock', nodeId }
   if (!rollout.turn && !state.needsChange) return { kind: 'skip', nodeId }
   const isReboot = rollout.kind === 'reboot'
   const isChanged = rollout.turn && (isReboot ? state.bootId !== rollout.turn.bootId : !state.needsChange)

@@ -19,15 +19,25 @@ async function reboot(context: Context, flags: Flags): Promise<void> {
   const needs = needsReboot(flags.on('if-required'))
   const work: HostWork = { needs: () => needs, change: (_, bootId) => rebootScript(bootId) }
   const nodes = await fleet.plan(work)
+  const ownId = await ownNodeId(fleet, nodes, needs)
+  context.stderr.write(autolockWarning(fleet.state, nodes, ownId))
   if (nodes.length === 0 && !fleet.interrupted) fleet.say('No node needs a reboot.')
   else if (flags.on('dry-run')) {
     fleet.say('Would back up the cluster, and reboot in this order:')
     for (const node of nodes) fleet.say(`  ${nodeName(node)}${remarks(fleet.state, node)}`)
   } else {
-    await fleet.roll(work, { ownNodeId: await ownNodeId(fleet, nodes, needs) })
+    await fleet.roll(work, { ownNodeId: ownId })
     fleet.say(`Rebooted ${countText(nodes.length, 'node')}.`)
   }
   fleet.requireAllNodes()
+}
+
+function autolockWarning({ swarm }: ClusterState, nodes: readonly NodeJson[], ownId: string | undefined): string {
+  const managers = nodes.filter(({ ManagerStatus }) => ManagerStatus)
+  if (!swarm.Spec.EncryptionConfig?.AutoLockManagers || managers.length === 0) return ''
+  const own = managers.find(({ ID }) => ID === ownId)
+  const when = own ? `The reboot of ${nodeName(own)} ends this command, so` : 'If this command ends early,'
+  return `Warning: with autolock, a manager stays locked after its reboot until this command unlocks it. ${when} run "${PROGRAM} swarm unlock" on the locked manager. Have the key ready: "${PROGRAM} swarm unlock-key" shows it now.\n`
 }
 
 function remarks(state: ClusterState, node: NodeJson): string {

@@ -10,7 +10,6 @@ import { CliError } from '../../../line/cli-error.ts'
 import { type Flags, switchType } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { type HostFacts, readFacts } from '../hosts/host-facts.ts'
-import { keepHostError } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
 import { nodeName } from '../hosts/node-logins.ts'
 import { stagePackage } from '../package/install-package.ts'
@@ -110,9 +109,8 @@ async function stage(fleet: Fleet, node: NodeJson, facts: HostFacts, hostPackage
 
 /** For a swarmd that runs, but does not return to the cluster. One that does not start is replaced by its host. */
 async function undo({ clock }: Context, fleet: Fleet, nodeId: string, holdId: string): Promise<string> {
-  const shell = await fleet.shell(nodeId)
-  const started = await shell.run(scripts.restoreScript(holdId, 'last')).catch(keepHostError)
-  if (typeof started !== 'string') return `The node keeps the new version: ${started.message}`
+  const failure = await fleet.change(nodeId, scripts.restoreScript(holdId, 'last'))
+  if (failure !== undefined) return `The node keeps the new version: ${failure}`
   const host = await poll(clock, { everyMs: POLL_MS, withinMs: WAIT_MS }, async () => {
     const state = await fleet.look(nodeId, scripts.lacksKept(holdId, 'last'))
     return state.kind === 'seen' && state
