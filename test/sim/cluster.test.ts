@@ -21,7 +21,7 @@ const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000,
 
 const FIXED_SEEDS = variants([4, 119, 134])
 const NEW_SEEDS = 2
-const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
+const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 57, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
 const BACKUP_SEEDS = quickOrFull([46], [2, 3, 5, 10, 22, 46])
 const RBAC_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 4)
@@ -72,7 +72,8 @@ t.test('the five rules of data hold under an operator who restores, scales, rena
     t.equal(report(result), 'converged', `data:${seed}`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  for (const mark of ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes'])
+  const common = ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes']
+  for (const mark of [...common, ...quickOrFull([], ['cluster upgrade: done', 'cluster upgrade --finish: done'])])
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 

@@ -52,6 +52,8 @@ export interface ClusterProfile {
   readonly cutsCables: boolean
   /** all machines begin at feature level 5, and are upgraded one by one */
   readonly startsOld: boolean
+  /** that upgrade holds the feature level, as `cluster upgrade` does; one by hand does not */
+  readonly holdsLevel: boolean
   /** how often the cluster is restored from a backup or forced anew while faults last */
   readonly rewinds: number
   /** share of the operator's turns in which a machine that is in no cluster joins */
@@ -142,6 +144,7 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     growthEveryMs: every(0.2, 20_000, 60_000),
     ...beforeFaults(random.float(), 0.1),
     startsOld: false,
+    holdsLevel: false,
     rewinds: 0,
     joinShare: 1,
     rbacEveryMs: Infinity,
@@ -180,7 +183,7 @@ export function drawDataProfile(random: SeededRandom): ClusterProfile {
     downMs: between(10_000, 60_000),
     partitionMs: between(10_000, 60_000),
     ...beforeFaults(random.float(), 0.15),
-    startsOld: random.float() < 0.15,
+    ...upgradeOf(random.float()),
     rewinds: random.float() < 0.5 ? 1 + random.below(3) : 0,
     losesMajority: false,
     joinShare: 0.3,
@@ -234,6 +237,10 @@ export function drawReleaseProfile(random: SeededRandom): ClusterProfile {
     releaseEveryMs: 2_000 + random.below(10_000),
     startsOld: false,
   }
+}
+
+function upgradeOf(drawn: number): Pick<ClusterProfile, 'startsOld' | 'holdsLevel'> {
+  return { startsOld: drawn < 0.15, holdsLevel: drawn > 0.06 }
 }
 
 function beforeFaults(

@@ -66,8 +66,7 @@ export class DataOperator {
     if (calm) return this.#weighted(this.#harmless())
     const old = this.#pick(machines.filter(({ volumes }) => volumes.isOld))
     const isHeld = holdsLevel(view.cluster()?.spec)
-    // Clusters of an even size are upgraded by `cluster upgrade`, the others by hand.
-    const needsHold = !isHeld && machines.length % 2 === 0
+    const needsHold = profile.holdsLevel && !isHeld
     if (old && random.float() < 0.25) return needsHold ? this.#commands.holdLevel(true) : this.#commands.upgrade(old)
     if (!old && isHeld && random.float() < 0.1) return this.#commands.holdLevel(false)
     if (random.float() < profile.nodeOperationShare) return this.#weighted(this.#onNodes(view))
