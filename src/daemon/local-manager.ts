@@ -121,6 +121,7 @@ export class LocalManager {
       manager: this.manager,
       raftId: membership.raftId,
       address: membership.advertiseAddress,
+      featureLevel: OWN_FEATURE_LEVEL,
       joined: membership.joined,
       managers: options.managers,
       ask: (...asked) => askMember(this.#client, ...asked),

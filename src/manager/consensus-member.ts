@@ -7,7 +7,6 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { Manager, MemberRequest } from './manager.ts'
-import { OWN_FEATURE_LEVEL } from './store/own-level.ts'
 
 /** `add` joins the consensus, `refresh` reports the address and feature level, `leave` leaves the cluster. */
 export type MemberCall = 'add' | 'refresh' | 'leave'
@@ -20,6 +19,8 @@ export interface ConsensusMemberOptions {
   readonly raftId: string
   /** host:port at which other managers reach this node's control port */
   readonly address: string
+  /** the highest level that this manager supports */
+  readonly featureLevel: number
   /** This manager is already a member of the consensus. */
   readonly joined: boolean
   /** Returns the managers to ask, the most likely leader first. It is called again before each attempt. */
@@ -111,10 +112,10 @@ export class ConsensusMember {
   }
 
   async #refresh(signal: AbortSignal): Promise<void> {
-    const { manager, address } = this.#options
+    const { manager, address, featureLevel } = this.#options
     await manager.raft.ready
     const known = manager.store.get('node', manager.nodeId)?.manager
-    if (!this.#joined || (known?.address === address && known.featureLevel === OWN_FEATURE_LEVEL)) return
+    if (!this.#joined || (known?.address === address && known.featureLevel === featureLevel)) return
     await this.#ask('refresh', signal)
   }
 
@@ -135,8 +136,8 @@ export class ConsensusMember {
   }
 
   async #ask(what: MemberCall, signal: AbortSignal, maxAttempts = Number.POSITIVE_INFINITY): Promise<void> {
-    const { manager, raftId, address, clock, log } = this.#options
-    const request = { raftId, address, featureLevel: OWN_FEATURE_LEVEL }
+    const { manager, raftId, address, featureLevel, clock, log } = this.#options
+    const request = { raftId, address, featureLevel }
     let leader: ManagerAddress | undefined
     for (let attempt = 0; !signal.aborted && attempt < maxAttempts; attempt++) {
       const managers = this.#options.managers()

@@ -75,6 +75,7 @@ t.test('a manager that one member refuses asks the next; a permanent error ends 
       manager,
       raftId: 'n1-1',
       address: '127.0.0.1:2377',
+      featureLevel: 1,
       joined: false,
       managers: () => managers,
       ask: async ({ nodeId }, what) => {
