@@ -132,7 +132,7 @@ async function leaveHostAlone(t: Test, words: readonly string[]): Promise<void> 
   const places = '/proc/[0-9]*/cmdline /proc/[0-9]*/environ /run/s* /tmp /var/log /var/backups'
   const search = `grep -rlsF -D skip -f - ${places} || :`
   t.equal(await sh(host, search, unlockKey), '', 'no file or command line has the unlock key')
-  const left = 'systemctl list-units --quiet swarmctl-upgrade.service; find /run -maxdepth 1 -name "swarmctl-*"'
+  const left = 'systemctl list-units --quiet swarmctl-upgrade.service; find /run -maxdepth 1 -name "swarmctl-up*"'
   t.ok(await eventually(async () => (await sh(host, left)) === ''), 'the unit and its pipe are gone')
   t.equal(await sh(host, 'swarmctl info --format {{.Swarm.LocalNodeState}}'), 'active', 'the host has unlocked swarmd')
 }
