@@ -150,7 +150,7 @@ export function parseLook(output: string): HostState {
     rest
       .map((line) => line.replace(/\p{Cc}/gu, ' '))
       .join('\n')
-      .trim() || 'the installation was interrupted'
+      .trim() || 'the installation was interrupted, for example by a reboot'
   return { kind: 'seen', needsChange: need === 'needed', bootId, membership, version, failure }
 }
 
@@ -164,13 +164,13 @@ systemctl is-active --quiet ${unit} || systemd-run --quiet --collect --unit=${un
 export function upgradeScript(holdId: string, build: Build): string {
   return detached(
     lacksBuild(holdId, build),
-    `echo "cannot keep the installed version in $dir, so nothing was installed; $dir/log has the reason" >"$dir/failure"
+    `trap 'echo "cannot keep the installed version in $dir, so nothing was installed; $dir/log has the reason" >"$dir/failure"' EXIT
 for other in ${BACKUP_FOLDER}/packages-*; do [ "$other" = "$dir" ] || rm -rf "$other"; done
 if [ ! -e "$dir/installing" ]; then
 ${KEEP_INSTALLED}
 fi
 touch "$dir/installing"
-rm "$dir/failure"
+trap - EXIT
 sync "$dir"
 if ! (${installScript(build.path)}) 2>"$dir/errors"; then
   why="the package cannot be installed"
@@ -196,9 +196,12 @@ export function restoreScript(holdId: string, which: 'first' | 'last'): string {
   return detached(
     lacksKept(holdId, which),
     `touch "$dir/installing"
-echo "the old version does not install or start: see $dir/log and \\"journalctl -u swarmd\\" there" >"$dir/failure"
-restore "$dir/$(readlink "$dir/${which}")" && starts || exit 1
-rm "$dir/installing" "$dir/failure"`,
+sync "$dir"
+if restore "$dir/$(readlink "$dir/${which}")" && starts; then
+  rm "$dir/installing"
+else
+  echo "the old version does not install or start: see $dir/log and \\"journalctl -u swarmd\\" there" >"$dir/failure"
+fi`,
   )
 }
 
@@ -207,7 +210,7 @@ rm "$dir/installing" "$dir/failure"`,
  * empty. The unit gets it through a named pipe, because systemd writes a unit's arguments and environment into a file.
  */
 function detached(needs: string, work: string): string {
-  const whole = `set -eu\n${needs}\n${RESTORE_AND_WATCH}\n${KEEP_UNLOCKED}\nneeds_change || exit 0\nexec >"$dir/log" 2>&1\n${work}\n`
+  const whole = `set -eu\n${needs}\n${RESTORE_AND_WATCH}\n${KEEP_UNLOCKED}\nneeds_change || exit 0\nexec >"$dir/log" 2>&1\nrm -f "$dir/failure"\n${work}\n`
   return `${needs}
 read -r key
 ! systemctl is-active --quiet ${UNIT} || exit 0
