@@ -17,6 +17,12 @@ export const REBOOT_MS = 15 * 60_000
 const KINDS = ['upgrade', 'rollback', 'reboot'] as const
 export type RolloutKind = (typeof KINDS)[number]
 
+export const ROLLOUT_COMMANDS: Readonly<Record<RolloutKind, string>> = {
+  upgrade: 'swarmctl cluster upgrade',
+  rollback: 'swarmctl cluster upgrade --rollback',
+  reboot: 'swarmctl cluster reboot',
+}
+
 /** One pass over the nodes. Any run of the same command continues it. */
 export interface Rollout {
   readonly kind: RolloutKind

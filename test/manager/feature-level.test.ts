@@ -4,10 +4,11 @@ import t from 'tap'
 import { settingsAndAccesses } from '../../src/api/cluster-settings.ts'
 import { LEVELS, requireLevel } from '../../src/api/feature-levels.ts'
 import type { Node } from '../../src/api/objects.ts'
-import { HOLD_LABEL } from '../../src/api/rollout.ts'
+import { HOLD_LABEL, ROLLOUT_LABEL } from '../../src/api/rollout.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { admitLevel, FeatureLevel } from '../../src/manager/membership/feature-level.ts'
 import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'
+import { rolloutHints } from '../../src/manager/problems/rollout-hints.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { type StoreEvent, type Transaction, updateTo } from '../../src/manager/store/types.ts'
@@ -72,6 +73,17 @@ t.test('a forced cluster keeps a held level, and raises any other', async (t) =>
     return store.cluster()?.featureLevel
   })
   t.same(levels, [OLD, OWN_FEATURE_LEVEL])
+})
+
+t.test('status names a rollback that has not ended, and offers --finish only without one', async (t) => {
+  const turn = { nodeId: 'm1', bootId: '' }
+  const rollback = JSON.stringify({ kind: 'rollback', runId: '', startedAt: '', tolerated: {}, doneNodeIds: [], turn })
+  const hints = (labels: Record<string, string>): readonly string[] =>
+    rolloutHints(upgraded({ [HOLD_LABEL]: '1', ...labels })).map(({ Summary, Command }) => `${Summary}: ${Command}`)
+  t.same(hints({}), [`an upgrade holds the feature level at ${OLD}: swarmctl cluster upgrade --finish`])
+  t.same(hints({ [ROLLOUT_LABEL]: rollback }), [
+    'the rollback of the nodes has not ended; it is at node m1: swarmctl cluster upgrade --rollback',
+  ])
 })
 
 t.test('a spec without labels keeps the hold', async (t) => {

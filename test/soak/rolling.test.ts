@@ -58,15 +58,16 @@ await sh(n1, 'swarmctl swarm init --dispatcher-heartbeat 30s --autolock')
 const unlockKey = Buffer.from(await sh(n1, 'swarmctl swarm unlock-key -q'))
 const token = await sh(n1, 'swarmctl swarm join-token -q manager')
 for (const machine of [n2, n3]) await sh(machine, `swarmctl swarm join --token ${token} ${n1.address}:2377`)
-// Both replicas of web begin on n2. The volume of db is on n1, and its copy on n2.
+// Both replicas of web begin on n3. The volume of db is on n1, and its copy on n3. n2 gets the broken package and runs no task, because a
+// loaded machine may need more than a minute to put the old one back.
 await sh(
   n1,
-  `for node in n1 n3; do swarmctl node update --availability pause $node; done
+  `for node in n1 n2; do swarmctl node update --availability pause $node; done
   swarmctl service create -q --no-resolve-image --name web --replicas 2 -p 8080:8080 hello:1
   swarmctl node update --availability active n1
   swarmctl service create -q --no-resolve-image --name db --mount src=data,dst=/data,volume-label=io.swarmctl.copies=1 hello:1
   echo kept >"$(docker volume inspect -f '{{.Mountpoint}}' data)/file"
-  swarmctl volume copy data n2
+  swarmctl volume copy data n3
   swarmctl node update --label-add io.swarmctl.ssh=deploy@n3 n3`,
 )
 const before = await containers()
@@ -221,16 +222,16 @@ t.test(
     )
     t.equal(
       await ctl('node', 'ls', '--format', '{{.Status}} {{.Availability}}'),
-      'Ready Active\nReady Active\nReady Pause',
+      'Ready Active\nReady Pause\nReady Active',
     )
     t.same(
       (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
-      [2, 1, 0],
+      [2, 0, 1],
     )
     const db = '$(docker ps -qf name=db)'
     t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
     const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
-    t.match(volume, { Node: 'n1', Copies: [{ Node: 'n2' }] })
+    t.match(volume, { Node: 'n1', Copies: [{ Node: 'n3' }] })
     const { answered, lost } = await loadWithout()
     t.same(lost, [], `none of ${answered} requests is lost`)
   },

@@ -10,13 +10,13 @@ import { backupHints, backupProblems } from './backups.ts'
 import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
-import { heldLevelHints } from './held-level.ts'
 import { jobProblem } from './jobs.ts'
 import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
+import { rolloutHints } from './rollout-hints.ts'
 import { routeProblems, serviceProblem } from './services.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { releaseProblems, updateProblem } from './updates.ts'
@@ -46,7 +46,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
   const found = facts.hasLeader
     ? problemsOf(view, facts, evaluated).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
-  const hints = facts.hasLeader ? [...(stacks ? [] : heldLevelHints(view)), ...backupHints(view, stacks)] : []
+  const hints = facts.hasLeader ? [...(stacks ? [] : rolloutHints(view)), ...backupHints(view, stacks)] : []
   return {
     Problems: firstOfEachKey(found)
       .map((problem) => ({ ...(onsets?.keep(problem, nowMs) ?? problem), Cause: oneLine(problem.Cause) }))

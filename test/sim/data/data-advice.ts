@@ -56,7 +56,11 @@ export class DataAdvice {
     if (this.#isBusy()) return open
     const calmMs = nowMs - this.#actedMs
     // The operator tries the new version before `--finish`, long enough for a level to rise that is not held.
-    if (holdsLevel(view.cluster()?.spec) && calmMs < TIMEOUT_MS && !cluster.machines.some(({ volumes }) => volumes.isOld))
+    if (
+      holdsLevel(view.cluster()?.spec) &&
+      calmMs < TIMEOUT_MS &&
+      !cluster.machines.some(({ volumes }) => volumes.isOld)
+    )
       return open
     const operation = chore ?? (isChecked ? this.#advised(view, waiting, calmMs) : undefined)
     if (operation) {

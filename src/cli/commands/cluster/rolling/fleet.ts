@@ -2,7 +2,7 @@
 // and makes the backup. Nothing is changed before `roll`.
 
 import type { NodeJson } from '../../../../api/docker-json.ts'
-import { type Rollout, type RolloutKind, rolloutOf } from '../../../../api/rollout.ts'
+import { ROLLOUT_COMMANDS, type Rollout, type RolloutKind, rolloutOf } from '../../../../api/rollout.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { formatTime } from '../../../../lib/time/clock.ts'
@@ -19,7 +19,7 @@ import { flawsOf, majorityRisks } from './flaws.ts'
 import { lookScript, parseLook } from './host-scripts.ts'
 import { ManagerAccess } from './manager-access.ts'
 import { type HostState, inOrder } from './next-step.ts'
-import { COMMANDS, type Hosts, type RolloutOptions, RolloutRun, refuseOtherRollout } from './rollout-run.ts'
+import { type Hosts, type RolloutOptions, RolloutRun, refuseOtherRollout } from './rollout-run.ts'
 
 export const ROLLOUT_FLAGS: readonly Flag[] = [
   { name: 'dry-run', type: switchType, help: 'Only check the hosts and show the steps' },
@@ -215,7 +215,7 @@ export class Fleet {
   /** @throws {CliError} that names the nodes that were left out */
   requireAllNodes(): void {
     if (this.hasAllNodes) return
-    const advice = `When they are back, run "${COMMANDS[this.#kind]}" again; remove those that are gone for good.`
+    const advice = `When they are back, run "${ROLLOUT_COMMANDS[this.#kind]}" again; remove those that are gone for good.`
     throw new CliError([...this.#leftOut.values(), advice].join('\n'))
   }
 

@@ -69,7 +69,8 @@ starts() {
   while [ "$(now)" -lt $end ] && [ $starts -lt 6 ] && ! systemctl is-failed --quiet swarmd; do
     pid=$(systemctl show --property MainPID --value swarmd)
     [ "$pid" = "$last" ] || { last=$pid steady=0 starts=$((starts + 1)); }
-    case $(membership)/\${key:+key} in active/* | pending/* | locked/) steady=$((steady + 1)) ;; *) steady=0 ;; esac
+    state=$(! systemctl is-active --quiet swarmd || membership)
+    case $state/\${key:+key} in active/* | pending/* | locked/) steady=$((steady + 1)) ;; *) steady=0 ;; esac
     [ $steady -le ${STEADY_SECONDS} ] || return 0
     sleep 1
   done

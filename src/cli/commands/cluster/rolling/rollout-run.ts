@@ -3,6 +3,7 @@
 import {
   HOLD_LABEL,
   REBOOT_MS,
+  ROLLOUT_COMMANDS,
   ROLLOUT_LABEL,
   type Rollout,
   type RolloutKind,
@@ -11,7 +12,6 @@ import {
 import { type Clock, formatTime, sleep } from '../../../../lib/time/clock.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { PROGRAM } from '../../../line/program.ts'
 import { nodeName } from '../hosts/node-logins.ts'
 import { type ClusterState, nodeOf, servicesOnlyOn } from './cluster-state.ts'
 import { toleratedOf } from './flaws.ts'
@@ -63,11 +63,6 @@ export const WAIT_MS = 5 * 60_000
 /** A node must stay well for this long, because the managers learn of a failure only after a moment. */
 const SETTLE_MS = 3_000
 
-export const COMMANDS: Readonly<Record<RolloutKind, string>> = {
-  upgrade: `${PROGRAM} cluster upgrade`,
-  rollback: `${PROGRAM} cluster upgrade --rollback`,
-  reboot: `${PROGRAM} cluster reboot`,
-}
 const CHANGING: Readonly<Record<RolloutKind, string>> = {
   upgrade: 'installing the new version',
   rollback: 'installing the old version',
@@ -80,7 +75,7 @@ export function refuseOtherRollout(state: ClusterState, kind: RolloutKind): void
   const node = nodeOf(state, other?.turn?.nodeId)
   if (!other || !node || (other.kind === 'reboot') === (kind === 'reboot')) return
   throw new CliError(
-    `"${COMMANDS[other.kind]}" has not finished with node ${nodeName(node)}: wait for it, or run it again`,
+    `"${ROLLOUT_COMMANDS[other.kind]}" has not finished with node ${nodeName(node)}: wait for it, or run it again`,
   )
 }
 
@@ -218,7 +213,8 @@ export class RolloutRun {
     const alone = kind === 'reboot' && typeof cluster !== 'string' ? servicesOnlyOn(cluster, nodeId) : []
     const names = alone.map(({ Spec }) => Spec.Name).join(', ')
     this.#say(nodeId, `${CHANGING[kind]}${names && `, which interrupts ${names}`}`)
-    if (nodeId === reach.ownNodeId) this.#say(nodeId, `this is your machine: afterwards, run "${COMMANDS[kind]}" again`)
+    if (nodeId === reach.ownNodeId)
+      this.#say(nodeId, `this is your machine: afterwards, run "${ROLLOUT_COMMANDS[kind]}" again`)
     const failure = await hosts.change(nodeId, bootId)
     if (failure === undefined) this.#attempts = { ...this.#attempts, hasChanged: true }
     return failure
@@ -254,9 +250,9 @@ export class RolloutRun {
       on === 'node'
         ? 'If the node is gone for good, remove it first.'
         : 'With --force, it accepts missing replicas and copies.'
-    const back = kind === 'upgrade' ? ` "${COMMANDS.rollback}" returns to the old version.` : ''
+    const back = kind === 'upgrade' ? ` "${ROLLOUT_COMMANDS.rollback}" returns to the old version.` : ''
     throw new CliError(
-      `${this.#stoppedAt(nodeId)}: ${why}\nRemove the cause, and run "${COMMANDS[kind]}" again. ${further}${back}`,
+      `${this.#stoppedAt(nodeId)}: ${why}\nRemove the cause, and run "${ROLLOUT_COMMANDS[kind]}" again. ${further}${back}`,
     )
   }
 
@@ -273,9 +269,10 @@ export class RolloutRun {
       if (stored && host.membership === 'active' && !(await this.#store(cluster, { ...stored, turn: undefined }))) break
       await sleep(clock, POLL_MS)
     }
-    const back = kind === 'upgrade' ? `, or return all nodes to the old version with "${COMMANDS.rollback}"` : ''
+    const back =
+      kind === 'upgrade' ? `, or return all nodes to the old version with "${ROLLOUT_COMMANDS.rollback}"` : ''
     return new CliError(
-      `${this.#stoppedAt(nodeId)}: ${why}\nRemove the cause and run "${COMMANDS[kind]}" again${back}.`,
+      `${this.#stoppedAt(nodeId)}: ${why}\nRemove the cause and run "${ROLLOUT_COMMANDS[kind]}" again${back}.`,
     )
   }
 

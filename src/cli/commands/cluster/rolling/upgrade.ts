@@ -2,7 +2,7 @@
 // that the nodes had before, and `--finish` ends the hold.
 
 import type { NodeJson } from '../../../../api/docker-json.ts'
-import { FINISH_COMMAND, HOLD_LABEL, ROLLOUT_LABEL, rolloutOf } from '../../../../api/rollout.ts'
+import { FINISH_COMMAND, HOLD_LABEL, ROLLOUT_COMMANDS, ROLLOUT_LABEL, rolloutOf } from '../../../../api/rollout.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'
@@ -17,7 +17,7 @@ import { choosePackages, type HostPackage, packageFiles, packageFlag } from '../
 import { nodeOf } from './cluster-state.ts'
 import { Fleet, type HostWork, ROLLOUT_FLAGS } from './fleet.ts'
 import * as scripts from './host-scripts.ts'
-import { COMMANDS, WAIT_MS } from './rollout-run.ts'
+import { WAIT_MS } from './rollout-run.ts'
 
 /** for the new package, its unpacked files, and the old package */
 const FREE_MIB = 800
@@ -167,7 +167,9 @@ async function finish(fleet: Fleet, flags: Flags): Promise<void> {
   if ((turn || isMixed) && !flags.on('force')) {
     const versions = managers.map((node) => `${nodeName(node)} ${node.Description?.SwarmdVersion}`).join(', ')
     const why = turn ? `node ${nodeName(turn)} is not done` : `the managers have different versions (${versions})`
-    throw new CliError(`${why}: run "${COMMANDS.upgrade}" or "${COMMANDS.rollback}" first, or add --force`)
+    throw new CliError(
+      `${why}: run "${ROLLOUT_COMMANDS.upgrade}" or "${ROLLOUT_COMMANDS.rollback}" first, or add --force`,
+    )
   }
   if (flags.on('dry-run'))
     return fleet.say('Would end the hold of the feature level. --rollback would then be refused.')
