@@ -24,6 +24,8 @@ export interface HoldJson {
 export interface DrainJson {
   readonly Availability: string
   readonly Holds: readonly HoldJson[]
+  /** The holds of volumes that a drain does not end; they are known before it begins. Released managers leave them out. */
+  readonly Obstacles?: readonly HoldJson[]
 }
 
 const MAX_LISTED = 10

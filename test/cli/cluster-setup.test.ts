@@ -274,6 +274,25 @@ t.test('the first hosts become managers, as many as --managers says', async (t) 
   t.same(roles(3, 1), ['n2 worker', 'n1 worker'])
 })
 
+t.test('create takes a manager that has left out of the context', async (t) => {
+  const cluster = clusterOf('prod', [node(2, 'manager'), node(3, 'manager'), node(4, 'worker')])
+  const context = { folder: '', logins: ['root@n1', 'root@n2', 'root@n3', 'root@n4'] }
+  const listed = [host(2, { membership: { kind: 'manager', nodeId: 'id2' } })]
+  t.same(plan(listed, { cluster, context }).contextLogins, ['root@n2', 'root@n3'])
+})
+
+t.test('another admin’s run leaves the stored logins alone', async (t) => {
+  const stored = { ...node(1, 'manager'), Spec: { Role: 'manager', Labels: { [SSH_LABEL]: 'deploy@n1' } } } as NodeJson
+  const listed = [host(1, { membership: { kind: 'manager', nodeId: 'id1' } })]
+  t.match(plan(listed, { cluster: clusterOf('prod', [stored]) }), { findings: { length: 0 }, steps: { length: 0 } })
+})
+
+t.test('a host in the place of the cluster’s name is refused', async (t) => {
+  // Without a PATH, no ssh could start.
+  const environment = { HOME: t.testdir(), PATH: '/nonexistent' }
+  t.match(await swarmctl(['cluster', 'create', 'n1', 'root@n2', 'n13'], environment), { stderr: /looks like a host/ })
+})
+
 t.test('a run founds the cluster on the host on which a killed run may still be doing so', async (t) => {
   const founder = (changes: Partial<Situation>, ...order: number[]) =>
     plan(
@@ -298,7 +317,7 @@ t.test('removals that are killed at any step cost neither the majority nor data,
     const demand = (isTrue: boolean, what: string): void => void (isTrue || t.fail(`seed ${seed}: ${what}`))
     while (current) {
       const sshFailure = hasSsh ? undefined : 'no ssh'
-      const planned = planRemoval({ node: current, nodes: [current, ...others], sshFailure, isForced })
+      const planned = planRemoval({ obstacles: [], node: current, nodes: [current, ...others], sshFailure, isForced })
       if (planned.kind === 'refusal') {
         demand(!isBegun, 'a second run refuses')
         break
@@ -324,6 +343,15 @@ t.test('removals that are killed at any step cost neither the majority nor data,
     }
   }
   t.same([...killedAt].sort(), ['delete', 'demote', 'drain', 'end', 'force-delete', 'leave'])
+})
+
+t.test('data that cannot move stops a removal before the drain, and --force names it', async (t) => {
+  const obstacles = [{ ID: 'v', Subject: 'volume data', Passes: false, State: 'stuck', Loss: 'db would lose it' }]
+  const remove = (target: NodeJson, isForced: boolean) =>
+    planRemoval({ node: target, nodes: [node(1, 'manager'), target], obstacles, sshFailure: undefined, isForced })
+  t.match(remove(node(2, 'worker'), true), { kind: 'refusal', message: /volume data: stuck/ })
+  t.match(remove(node(2, 'worker', 'down'), false), { kind: 'refusal', message: /With --force/ })
+  t.match(remove(node(2, 'worker', 'down'), true), { warnings: [/volume data: without n2, db would lose it/] })
 })
 
 t.test('a node is found by its name, id or login, and never by a guess', async (t) => {
@@ -383,6 +411,9 @@ t.test('swarmctl has a current context of its own, until docker is switched to a
   t.equal((await run('context use prod')).stdout, 'swarmctl now uses the context prod; docker stays with old\n')
   t.equal(readFileSync(config, 'utf8'), '{"currentContext":"old"}')
   t.equal(used(), 'prod')
+  await saveContext(folder, 'prod', ['root@n1'], 'id')
+  await saveContext(folder, 'prod', ['root@n2'])
+  t.match(resolveAddress(new Flags(new Map()), {}, readDockerConfig(folder, t.fail)), { clusterId: 'id' })
   t.equal(used({ DOCKER_CONTEXT: 'staging' }), 'staging')
   t.equal(used({ DOCKER_CONTEXT: 'default' }), 'default')
   t.equal(used({ DOCKER_HOST: 'tcp://127.0.0.1' }), 'default')

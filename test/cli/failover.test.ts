@@ -10,7 +10,7 @@ import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { swarmctlProgram } from '../../lab/lab-host.ts'
 import { run } from '../../lab/run.ts'
-import { NO_LEADER_HEADER } from '../../src/api/rbac/api-address.ts'
+import { CLUSTER_HEADER, NO_LEADER_HEADER } from '../../src/api/rbac/api-address.ts'
 import { resolveAddress } from '../../src/cli/docker/address.ts'
 import { ApiClient } from '../../src/cli/docker/client.ts'
 import { connectionError } from '../../src/cli/docker/connection-error.ts'
@@ -21,7 +21,7 @@ import { type Clock, SystemClock } from '../../src/lib/time/clock.ts'
 
 type Behaviour = 'answers' | 'silent' | 'worker' | 'leaderless' | 'refuses' | 'drops all but pings' | 'cuts streams'
 
-async function manager(t: Test, behaviour: Behaviour) {
+async function manager(t: Test, behaviour: Behaviour, clusterId?: string) {
   const got: string[] = []
   const answer = (request: IncomingMessage, response: ServerResponse): void => {
     const isPing = request.url === '/_ping'
@@ -34,6 +34,7 @@ async function manager(t: Test, behaviour: Behaviour) {
     response.writeHead(self.behaviour === 'refuses' ? 403 : 200, {
       Swarm: self.behaviour === 'worker' ? 'active/worker' : 'active/manager',
       ...(self.behaviour === 'leaderless' && { [NO_LEADER_HEADER]: '1' }),
+      ...(clusterId && { [CLUSTER_HEADER]: clusterId }),
       ...(!self.keepsAlive && { Connection: 'close' }),
     })
     if (self.behaviour === 'cuts streams' && /audit|logs/.test(request.url ?? '')) {
@@ -97,6 +98,22 @@ t.test('if no manager answers, the error gives the reason for each', async (t) =
   await t.rejects(clientOf(down, worker).text('GET', '/nodes'), {
     message: `Cannot connect to any manager of the context:\n  ${down.host}: connect ECONNREFUSED ${down.host.slice(6)}\n  ${worker.host}: it is not a manager (active/worker)`,
   })
+})
+
+t.test('a host that has joined another cluster gets no request', async (t) => {
+  const [moved, good] = [await manager(t, 'answers', 'staging'), await manager(t, 'answers', 'prod')]
+  const post = (...managers: readonly { readonly host: string }[]) =>
+    new ApiClient(
+      { ...addressOf(...managers), clusterId: 'prod' },
+      { apiVersion: '1.41', note: () => {}, clock: scaled() },
+    ).text('POST', '/services/create', { body: {} })
+  t.equal(await post(moved, good), good.host)
+  await t.rejects(post(moved), /it manages another cluster now/)
+  t.same(moved.got, [])
+  const demoted = await manager(t, 'worker')
+  t.equal(await post(demoted), demoted.host, 'the only address need not be a manager')
+  const released = await manager(t, 'answers')
+  t.equal(await post(released), released.host, 'a released manager does not name its cluster')
 })
 
 t.test('a manager without a leader is the last choice', async (t) => {

@@ -111,6 +111,8 @@ t.test('a drained node is refused with the cause if its data cannot move', async
   ]
   for (const [given, text] of cases) {
     const c = await start(given)
+    const { Obstacles = [] } = drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs())
+    t.match(holdsText(Obstacles), text, 'the cause is known before the drain')
     await c.setAvailability('n1', 'drain')
     await c.clock.advance(5_000)
     t.equal(verdicts(c), 'refuse go go')

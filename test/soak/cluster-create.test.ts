@@ -225,7 +225,8 @@ t.test('a node is removed with its volume, although the client is killed at each
   await swarmctl('exec', 'db', 'sh', '-c', 'echo kept >/data/file')
   const remove = ['cluster', 'remove', 'n4']
   const stuck = await lab.swarmctl(remove, { ...LONG, input: `${PASSWORD}\n` })
-  t.match(stuck, { code: 1, stderr: /volume data: it cannot move[\s\S]*The node stays in the cluster/ })
+  t.match(stuck, { code: 1, stderr: /volume data: it cannot move[\s\S]*Nothing was changed/ })
+  t.equal(await swarmctl('exec', 'db', 'cat', '/data/file'), 'kept', 'db runs on')
   await swarmctl('service', 'update', '--detach', '--constraint-rm', 'node.hostname==n4', 'db')
 
   for (const line of [/n4: move/, /n4: become a worker/, /n4: leave/, /n4: remove it/]) await killAt(line, remove)
@@ -284,4 +285,8 @@ t.test('create is killed at each step, and makes one cluster in any order of the
   await killAt(/Checking the network/, create('n1', 'n4', 'n2'))
   await swarmctl(...create('n4', 'n2', 'n1'))
   t.same(await nodes(), ['n1 Ready manager', 'n2 Ready manager', 'n4 Ready manager'])
+  t.match(await lab.swarmctl(['--context', 'prod', 'node', 'ls']), {
+    code: 1,
+    stderr: /it manages another cluster now/,
+  })
 })

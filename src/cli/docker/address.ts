@@ -13,7 +13,7 @@ import { CliError } from '../line/cli-error.ts'
 import type { Environment, Flags } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
 import { currentContext } from './current-context.ts'
-import { contextFile, contextTlsFolder, type DockerConfig, MANAGERS_KEY } from './docker-config.ts'
+import { CLUSTER_KEY, contextFile, contextTlsFolder, type DockerConfig, MANAGERS_KEY } from './docker-config.ts'
 import { parseSshUrl } from './ssh-url.ts'
 
 export const SWARMD_SOCKET = '/run/swarmd/swarmd.sock'
@@ -32,6 +32,8 @@ export interface Address {
   readonly host: string
   /** The other managers of a context, which are tried after `host`. */
   readonly others?: readonly string[]
+  /** If set, only a manager of this cluster gets requests. */
+  readonly clusterId?: string
   /** The TLS settings; undefined for a connection without TLS. */
   readonly tls: TlsFiles | undefined
   readonly contextName: string
@@ -152,15 +154,13 @@ function fromContext(name: string, config: DockerConfig): Address {
       ? { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem'), verify: !isUnverified }
       : undefined
   const first = address(endpoint?.Host || `unix://${SWARMD_SOCKET}`, tls, name)
-  return { ...first, others: otherManagers(first.host, meta.Metadata?.[MANAGERS_KEY]) }
+  const { [MANAGERS_KEY]: listed, [CLUSTER_KEY]: clusterId } = meta.Metadata ?? {}
+  // If the host is not among the listed managers, `docker context update` has changed it, and the context may now mean another cluster.
+  if (!Array.isArray(listed) || !listed.includes(first.host)) return { ...first, others: [] }
+  return { ...first, others: otherManagers(first.host, listed), ...(typeof clusterId === 'string' && { clusterId }) }
 }
 
-/**
- * The addresses of the context's other managers. Returns none if `host` is not among the listed managers: `docker context update` has then
- * changed the host, and the context may now mean another cluster.
- */
-function otherManagers(host: string, listed: unknown): readonly string[] {
-  if (!Array.isArray(listed) || !listed.includes(host)) return []
+function otherManagers(host: string, listed: readonly unknown[]): readonly string[] {
   const isLike = host.startsWith('ssh://') ? (one: string): boolean => one.startsWith('ssh://') : isApiAddress
   const isOther = (one: unknown): one is string => typeof one === 'string' && one !== host && isLike(one)
   return listed.filter(isOther).slice(0, LIMITS.contextAddresses)

@@ -110,6 +110,8 @@ function loginOf(serveraddress: string, entry: JsonFields, problems: string[]): 
 
 /** The field of a context's metadata that lists the addresses of all managers. The docker CLI keeps fields that it does not know. */
 export const MANAGERS_KEY = 'io.swarmctl.managers'
+/** The field with the id of the managers' cluster. Over ssh, no certificate tells that a host has since joined another one. */
+export const CLUSTER_KEY = 'io.swarmctl.cluster'
 
 /** @param directory ~/.docker or the value of --config */
 export function contextFile(directory: string, name: string): string {

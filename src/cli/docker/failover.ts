@@ -3,7 +3,7 @@
 
 import { IncomingMessage } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
-import { NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
+import { CLUSTER_HEADER, NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
@@ -21,18 +21,20 @@ const SUSPECT_AFTER_MS = 2_000
 export class Failover {
   readonly #links: readonly DaemonLink[]
   readonly #clock: Clock
+  readonly #clusterId: string | undefined
   #chosen: Promise<DaemonLink> | undefined
 
   /** @param waitClock times the pauses between attempts. Its timers must keep the process alive, because there may be no open connection. */
   constructor(address: Address, clock: Clock, waitClock: Clock) {
     this.#links = [address.host, ...(address.others ?? [])].map((host) => new DaemonLink({ ...address, host }, clock))
     this.#clock = waitClock
+    this.#clusterId = address.clusterId
   }
 
   /** @throws {ConnectionError} */
   async send(request: ApiRequest): Promise<IncomingMessage | Duplex> {
     const [first, ...others] = this.#links
-    if (first && others.length === 0) return first.send(request)
+    if (first && others.length === 0 && this.#clusterId === undefined) return first.send(request)
     for (let left = this.#links.length; ; left--) {
       const answer = await this.#attempt(request, left > 0)
       if (answer) return answer
@@ -117,6 +119,14 @@ export class Failover {
     const answer = await link.send({ method: 'GET', path: '/_ping', signal })
     if (!(answer instanceof IncomingMessage)) return link
     await readAll(answer)
+    const { [CLUSTER_HEADER]: clusterId = this.#clusterId } = answer.headers
+    if (this.#clusterId !== undefined && clusterId !== this.#clusterId) {
+      throw new ConnectionError(
+        'it manages another cluster now; "swarmctl cluster create" with the present managers saves the context again',
+      )
+    }
+    // The only address gets the request in any state, for example to unlock it.
+    if (this.#links.length === 1) return link
     const { swarm = 'active/manager' } = answer.headers
     if (swarm !== 'active/manager') throw new ConnectionError(`it is not a manager (${String(swarm)})`)
     // A manager without a leader is delayed, so that it is chosen only if no other manager answers in this time.

@@ -3,7 +3,7 @@
 
 import { taskSocketOf } from '../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../api/disk-pressure.ts'
-import { NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
+import { CLUSTER_HEADER, NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { encodeClusterInfo } from '../../manager/render/render.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../engine/api-version.ts'
@@ -38,6 +38,7 @@ export function systemRoutes(server: Server): readonly Route[] {
     const state = call.state()
     response.setHeader('Swarm', swarmHeader(state))
     if (state.kind === 'manager' && !state.isLeader && !state.leader) response.setHeader(NO_LEADER_HEADER, '1')
+    if (state.kind === 'manager') response.setHeader(CLUSTER_HEADER, state.view.cluster()?.id ?? '')
     sendText(call, 200, 'text/plain; charset=utf-8', call.method === 'HEAD' ? '' : 'OK')
   }
   return [

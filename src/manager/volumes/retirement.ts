@@ -34,7 +34,17 @@ type Finding = Omit<HoldJson, 'ID' | 'Subject'>
  */
 export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): readonly HoldJson[] {
   const node = view.get('node', nodeId)
-  if (!node) return []
+  return node ? holdsOf(view, node, nowMs) : []
+}
+
+/** The holds that a drain of the node would not end. */
+export function drainObstacles(view: StoreView, node: Node, nowMs: number): readonly HoldJson[] {
+  const drained: Node = { ...node, spec: { ...node.spec, Availability: 'drain' } }
+  return holdsOf(view, drained, nowMs).filter(({ Passes }) => !Passes)
+}
+
+function holdsOf(view: StoreView, node: Node, nowMs: number): readonly HoldJson[] {
+  const nodeId = node.id
   const concerns = (volume: Volume): boolean =>
     [volume, ...volume.copies, ...volume.leftBehind].some((place) => place.nodeId === nodeId) ||
     (volume.move ?? volume.restore)?.toNodeId === nodeId

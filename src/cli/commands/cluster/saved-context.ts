@@ -6,7 +6,7 @@ import { LIMITS } from '../../../api/limits.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { makeFolderDurably, writeFileDurably } from '../../../lib/files/durable-file.ts'
-import { contextFile, MANAGERS_KEY } from '../../docker/docker-config.ts'
+import { CLUSTER_KEY, contextFile, MANAGERS_KEY } from '../../docker/docker-config.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { daemonAddress, loginOfAddress, loginText } from './hosts/login.ts'
 
@@ -33,14 +33,24 @@ export function readContext(directory: string, name: string): SavedContext | und
   return { folder: dirname(file), logins: [...new Set(logins)] }
 }
 
-/** Creates the context, or changes its addresses. */
-export async function saveContext(directory: string, name: string, logins: readonly string[]): Promise<void> {
+/** Creates the context, or changes its addresses. @param clusterId undefined keeps the one that the context has */
+export async function saveContext(
+  directory: string,
+  name: string,
+  logins: readonly string[],
+  clusterId?: string,
+): Promise<void> {
   const file = contextFile(directory, name)
   const before = (readObject(file) ?? {}) as Meta
   const addresses = [...new Set(logins)].slice(0, LIMITS.contextAddresses).map(daemonAddress)
   const meta = {
     Name: name,
-    Metadata: { Description: 'swarmctl: over ssh', ...before.Metadata, [MANAGERS_KEY]: addresses },
+    Metadata: {
+      Description: 'swarmctl: over ssh',
+      ...before.Metadata,
+      [MANAGERS_KEY]: addresses,
+      ...(clusterId && { [CLUSTER_KEY]: clusterId }),
+    },
     Endpoints: { ...before.Endpoints, docker: { Host: addresses[0], SkipTLSVerify: false } },
   }
   try {

@@ -6,7 +6,7 @@ import type { DrainJson, HoldJson } from '../../../api/retirement.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
-import { volumeHolds } from '../../volumes/retirement.ts'
+import { drainObstacles, volumeHolds } from '../../volumes/retirement.ts'
 
 /** A successor may be without a node for this long, for example after an election, before the drain reports that as a problem. */
 const PLACE_WITHIN_MS = 10_000
@@ -21,6 +21,7 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
   return {
     Availability: node.spec.Availability ?? 'active',
     Holds: [...volumeHolds(view, node.id, nowMs), ...staying.map((task) => taskHold(view, task, nowMs))],
+    Obstacles: drainObstacles(view, node, nowMs),
   }
 }
 

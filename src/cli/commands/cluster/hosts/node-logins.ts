@@ -63,6 +63,12 @@ export function likelyLogins(node: NodeJson, contextUser: string): readonly stri
   return [...new Set([...(remembered ? [remembered] : []), ...guesses].map(loginText))]
 }
 
+/** Whether the login, with whatever user, is one by which the node is known. */
+export function leadsTo(login: string, node: NodeJson, ...known: readonly string[]): boolean {
+  const placeOf = (text: string): string => JSON.stringify({ ...parseLogin(text), user: '' })
+  return [...likelyLogins(node, ''), ...known].some((other) => placeOf(other) === placeOf(login))
+}
+
 export function rememberLogin(client: ApiClient, nodeId: string, login: string): Promise<void> {
   return changeNode(client, nodeId, (spec) => ({ ...spec, Labels: { ...spec.Labels, [SSH_LABEL]: login } }))
 }

@@ -1,6 +1,7 @@
 // `swarmctl cluster remove` takes a node out of the cluster, with the steps of plan-removal.ts.
 
 import type { InfoJson, NodeJson } from '../../../../api/docker-json.ts'
+import type { DrainJson } from '../../../../api/retirement.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import type { Command, Context } from '../../../command.ts'
@@ -10,8 +11,7 @@ import { type Flags, switchType } from '../../../line/flags.ts'
 import { followDrain } from '../../node-drain.ts'
 import { retire } from '../../retirement-wait.ts'
 import { HostError, type HostShell } from '../hosts/host-shell.ts'
-import { parseLogin } from '../hosts/login.ts'
-import { changeNode, likelyLogins, nodeName, openNodes, sshFlag } from '../hosts/node-logins.ts'
+import { changeNode, leadsTo, nodeName, openNodes, sshFlag } from '../hosts/node-logins.ts'
 import { ShellOpener } from '../hosts/open-shells.ts'
 import { grantSocketAccess } from '../hosts/socket-access.ts'
 import { persist } from '../persist.ts'
@@ -50,7 +50,9 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
     (await openNodes(context, flags, [one], opener, nodes)).get(one.ID)!
   const opened = await open(node)
   const [shell, failure] = opened instanceof HostError ? [undefined, opened] : [opened, undefined]
-  const plan = planRemoval({ node, nodes, sshFailure: failure?.message, isForced: flags.on('force') })
+  const drainPath = `/swarmd/nodes/${node.ID}/drain`
+  const { Obstacles: obstacles = [] } = await persist(context.clock, () => client.json<DrainJson>('GET', drainPath))
+  const plan = planRemoval({ node, nodes, obstacles, sshFailure: failure?.message, isForced: flags.on('force') })
   if (plan.kind === 'refusal') throw new CliError(`${plan.message}\nNothing was changed.`)
   for (const warning of plan.warnings) context.stderr.write(`WARNING: ${warning}\n`)
   if (flags.on('dry-run')) {
@@ -97,11 +99,9 @@ async function redirectContext(
   successor: HostShell | undefined,
 ): Promise<void> {
   const { logins = [] } = readContext(config.directory, contextName) ?? {}
-  const placeOf = (login: string): string => JSON.stringify({ ...parseLogin(login), user: '' })
-  const leaving = [...likelyLogins(node, ''), ...(shell ? [shell.login] : [])].map(placeOf)
+  const stays = (login: string): boolean => !leadsTo(login, node, ...(shell ? [shell.login] : []))
   // A context with one address has answered from there, under whatever alias.
-  const kept =
-    logins.length > 1 ? logins.filter((login) => !leaving.includes(placeOf(login))) : successor ? [] : [...logins]
+  const kept = logins.length > 1 ? logins.filter(stays) : successor ? [] : [...logins]
   if (kept.length === logins.length) return
   if (kept.length === 0) {
     if (!successor) return
@@ -147,7 +147,7 @@ async function drain({ context, node }: Target): Promise<void> {
     if (!(error instanceof CliError)) throw error
     const force = node.Status?.State === 'down' ? ' With --force, it removes the node without its data.' : ''
     throw new CliError(
-      `${error.message}\nThe node stays in the cluster. Run the command again to continue.${force} To keep the node: swarmctl node update --availability active ${name}`,
+      `${error.message}\nThe node stays in the cluster, and the tasks of the volumes on it do not run. Run the command again to continue.${force} To keep the node: swarmctl node update --availability active ${name}`,
     )
   })
 }
@@ -199,7 +199,7 @@ export const clusterRemove: Command = {
       name: 'force',
       short: 'f',
       type: switchType,
-      help: 'Give up the data of a node that is down, or remove a node that ssh cannot reach',
+      help: 'Remove a node that is down although it has needed data, or one that ssh cannot reach',
     },
     sshFlag,
   ],

@@ -1,6 +1,7 @@
 // Decides how `cluster remove` takes a node out. The steps follow from the node's state, so a second run continues the first. Pure.
 
 import type { NodeJson } from '../../../../api/docker-json.ts'
+import { type HoldJson, holdsText } from '../../../../api/retirement.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { parseLogin } from '../hosts/login.ts'
@@ -9,6 +10,8 @@ import { nodeName } from '../hosts/node-logins.ts'
 export interface Removal {
   readonly node: NodeJson
   readonly nodes: readonly NodeJson[]
+  /** the volumes that a drain would leave on the node */
+  readonly obstacles: readonly HoldJson[]
   /** why no ssh login leads to the node; undefined if one does */
   readonly sshFailure: string | undefined
   readonly isForced: boolean
@@ -21,7 +24,7 @@ export type RemovalPlan =
   | { readonly kind: 'refusal'; readonly message: string }
   | { readonly kind: 'steps'; readonly steps: readonly RemovalStep[]; readonly warnings: readonly string[] }
 
-export function planRemoval({ node, nodes, sshFailure, isForced }: Removal): RemovalPlan {
+export function planRemoval({ node, nodes, obstacles, sshFailure, isForced }: Removal): RemovalPlan {
   const name = nodeName(node)
   const isDown = node.Status?.State === 'down'
   const isManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined
@@ -34,6 +37,18 @@ export function planRemoval({ node, nodes, sshFailure, isForced }: Removal): Rem
     }
   }
   const givesUpData = isDown && isForced
+  // A drain would only stop the tasks of these volumes.
+  if (obstacles.length > 0 && !givesUpData) {
+    const force = isDown ? '\nWith --force, the node is removed without this data.' : ''
+    return {
+      kind: 'refusal',
+      message: `node ${name} has data that would stay behind:\n${holdsText(obstacles)}${force}`,
+    }
+  }
+  const losses = obstacles.map(
+    ({ Subject, Loss = 'its data is lost' }) =>
+      `${Subject}: without ${name}, ${Loss}. Its tasks wait until you choose a copy, a backup or an empty volume: "swarmctl status" shows how`,
+  )
   const staying = otherManagers(node, nodes).length
   return {
     kind: 'steps',
@@ -43,12 +58,14 @@ export function planRemoval({ node, nodes, sshFailure, isForced }: Removal): Rem
       ...(sshFailure === undefined ? (['leave'] as const) : []),
       givesUpData || (sshFailure !== undefined && !isDown) ? 'force-delete' : 'delete',
     ],
-    warnings:
-      isManager && staying % 2 === 0
+    warnings: [
+      ...losses,
+      ...(isManager && staying % 2 === 0
         ? [
             `${staying} managers remain without ${name}, and they survive no more failures than ${staying - 1}: promote or demote a node`,
           ]
-        : [],
+        : []),
+    ],
   }
 }
 

@@ -34,6 +34,10 @@ async function create(context: Context, flags: Flags, [name = '', ...hosts]: rea
   if (problem !== undefined)
     throw new CliError(`${problem}\nThe first argument names the cluster, and the hosts follow.`)
   const logins = loginsOf(hosts)
+  const pattern = (text: string): string => text.replace(/\d+/g, '0')
+  if (/\d/.test(name) && logins.some((login) => pattern(requireLogin(login).host) === pattern(name))) {
+    throw new CliError(`"${name}" looks like a host, but the first argument names the cluster: put a name such as prod first`)
+  }
   const managers = flags.uint('managers')
   if (managers !== undefined && (managers < 1 || managers > logins.length)) {
     throw new CliError(`invalid --managers ${managers}: expected 1 to ${logins.length}, the number of hosts`)
@@ -97,7 +101,9 @@ async function setUp(
   await run.take(plan.steps).catch((error: unknown) => {
     throw error instanceof CliError ? new CliError(`${error.message}\nRun the command again to continue.`) : error
   })
-  if (plan.contextLogins.length > 0) await saveContext(config.directory, contextName, plan.contextLogins)
+  if (plan.contextLogins.length > 0) {
+    await saveContext(config.directory, contextName, plan.contextLogins, await run.clusterId())
+  }
   stdout.write('Checking the network\n')
   const [problems, contextProblems] = await Promise.all([
     run.check(survey.hosts),

@@ -5,7 +5,7 @@ import type { NodeJson } from '../../../../api/docker-json.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
-import { nodeName } from '../hosts/node-logins.ts'
+import { leadsTo, nodeName } from '../hosts/node-logins.ts'
 import type { PackageFile } from '../package/package-source.ts'
 import type { SavedContext } from '../saved-context.ts'
 import { checkClocks, checkIdentities, checkNewHost, hostWarnings, withoutRepeats } from './check-hosts.ts'
@@ -82,8 +82,9 @@ export function planSetup(situation: Situation): SetupPlan {
   const steps: readonly SetupStep[] = [
     ...fresh.filter((host) => needsPackage(situation, host)).map((host) => ({ kind: 'install', host }) as const),
     ...membershipSteps(situation, managers, choice.addresses),
+    // A stored login stays, because all admins share it, and this one may be an alias of one machine.
     ...hosts
-      .filter((host) => nodeOf(cluster, host)?.Spec.Labels?.[SSH_LABEL] !== host.login)
+      .filter((host) => nodeOf(cluster, host)?.Spec.Labels?.[SSH_LABEL] === undefined)
       .map((host) => ({ kind: 'remember', host }) as const),
     ...managers
       .filter(({ login, userWithoutAccess }) => userWithoutAccess !== '' && contextLogins.includes(login))
@@ -203,7 +204,11 @@ function contextLoginsOf(
 ): readonly string[] {
   const saved = context?.logins ?? []
   if (goal.kind === 'add' && (saved.length === 0 || managers.length === 0)) return []
-  const unlisted = cluster ? saved.filter((login) => !hosts.some((host) => host.login === login)) : []
+  // Another admin may have removed a manager. The only address of a context has just answered to `add`, under whatever alias.
+  const stays = (login: string): boolean =>
+    (goal.kind === 'add' && saved.length === 1) ||
+    (cluster?.nodes ?? []).some((node) => isManager(node) && leadsTo(login, node))
+  const unlisted = saved.filter((login) => stays(login) && !hosts.some((host) => host.login === login))
   const listed = managers.map(({ login }) => login)
   const all = [...unlisted, ...listed]
   return [...new Set([...saved.filter((login) => all.includes(login)), ...all])]

@@ -7,7 +7,7 @@ import { poll } from '../../../../lib/async/poll.ts'
 import { assert } from '../../../../lib/errors.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
-import { CliError } from '../../../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
 import type { HostShell } from '../hosts/host-shell.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
@@ -59,6 +59,8 @@ export class SetupRun {
   #manager: ApiClient | undefined
   /** by login */
   readonly #nodeIds = new Map<string, string>()
+  /** by login */
+  readonly #clients = new Map<string, ApiClient>()
 
   constructor(options: SetupOptions) {
     this.#options = options
@@ -73,7 +75,13 @@ export class SetupRun {
       if (last?.[0] && last[0].kind === step.kind && !changesManagers(last[0])) last.push(step)
       else batches.push([step])
     }
-    for (const batch of batches) await inParallel(batch, (step) => this.#take(step))
+    for (const [at, batch] of batches.entries()) {
+      // The next host's login and its swarmctl start while this one joins. Its own step reports a failure.
+      const [next] = batches[at + 1] ?? []
+      if (next?.kind === 'join' && batch[0]?.kind !== 'install')
+        void this.#clientOf(next.host).version().catch(ignoreCliError)
+      await inParallel(batch, (step) => this.#take(step))
+    }
   }
 
   /** Waits until the hosts are ready as nodes, and tests the network. @returns what does not work */
@@ -96,6 +104,10 @@ export class SetupRun {
     return problems
   }
 
+  async clusterId(): Promise<string> {
+    return (await this.#read<SwarmJson>('/swarm')).ID
+  }
+
   async #take(step: SetupStep): Promise<void> {
     const { context, contextName, shells, packageOf } = this.#options
     const { host } = step
@@ -108,9 +120,9 @@ export class SetupRun {
       case 'reserve':
         return saveContext(context.config.directory, contextName, [host.login])
       case 'init':
-        return named(host, this.#init(shell, step.address, step.name))
+        return named(host, this.#init(host, step.address, step.name))
       case 'join':
-        return named(host, this.#join(shell, step.address, step.role))
+        return named(host, this.#join(host, step.address, step.role))
       case 'promote':
         return persist(context.clock, () =>
           changeNode(this.#cluster(), this.#nodeId(host), (spec) => ({ ...spec, Role: 'manager' })),
@@ -122,18 +134,18 @@ export class SetupRun {
     }
   }
 
-  async #init(shell: HostShell, address: string, name: string): Promise<void> {
-    const client = shell.client()
+  async #init(host: HostFacts, address: string, name: string): Promise<void> {
+    const client = this.#clientOf(host)
     const body = {
       ListenAddr: listenAddress(address),
       AdvertiseAddr: address,
       Spec: { Labels: { [CLUSTER_NAME_LABEL]: name } },
     }
-    this.#nodeIds.set(shell.login, await client.json<string>('POST', '/swarm/init', { body }))
+    this.#nodeIds.set(host.login, await client.json<string>('POST', '/swarm/init', { body }))
     this.#manager = client
   }
 
-  async #join(shell: HostShell, address: string, role: Role): Promise<void> {
+  async #join(host: HostFacts, address: string, role: Role): Promise<void> {
     const { JoinTokens } = await this.#read<SwarmJson>('/swarm')
     const nodes = await this.#read<readonly NodeJson[]>('/nodes')
     const body = {
@@ -144,7 +156,7 @@ export class SetupRun {
       ),
       JoinToken: role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
     }
-    const client = shell.client()
+    const client = this.#clientOf(host)
     await client.text('POST', '/swarm/join', { body }).catch((error: unknown) => {
       if (!(error instanceof CliError)) throw error
       throw new CliError(
@@ -152,7 +164,13 @@ export class SetupRun {
       )
     })
     const { Swarm } = await client.json<InfoJson>('GET', '/info')
-    this.#nodeIds.set(shell.login, Swarm?.NodeID ?? '')
+    this.#nodeIds.set(host.login, Swarm?.NodeID ?? '')
+  }
+
+  #clientOf({ login }: HostFacts): ApiClient {
+    const client = this.#clients.get(login) ?? this.#options.shells.get(login)!.client()
+    this.#clients.set(login, client)
+    return client
   }
 
   #read<T>(path: string): Promise<T> {
