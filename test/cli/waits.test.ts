@@ -86,6 +86,7 @@ const WITHOUT_REQUEST = [
   'cluster create',
   'completion',
   'context import',
+  'context use',
   'route import',
   'stack config',
   'stack restore',

@@ -257,5 +257,5 @@ export function isOfProject(root: string, path: string): boolean {
   return root !== dirname(root) && isWithin(root, path)
 }
 
-export const isInside = (folder: string, path: string): boolean => Boolean(pathBelow(folder, path))
+const isInside = (folder: string, path: string): boolean => Boolean(pathBelow(folder, path))
 const isWithin = (folder: string, path: string): boolean => pathBelow(folder, path) !== undefined
