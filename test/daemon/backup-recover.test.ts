@@ -114,6 +114,10 @@ t.test('a rehearsal adds no key, and a time or id without a state is refused', a
   t.match(await recover('--at 11111111 --rehearsal'), { code: 1, output: 'a rehearsal adds none' })
   t.match(await recover('--at 99999999'), { code: 1, output: 'no state has this id' })
   t.match(await recover('--at 2020-01-01'), { code: 1, output: 'no state of that time' })
+  t.match(await recover(`--cluster twin --at ${formatTime(nowMs)}`), {
+    code: 1,
+    output: /after its recovery: .* give --cluster cluster/,
+  })
   t.match(await recover('--cluster none'), { code: 1, output: 'no state of that cluster' })
   t.equal(cluster.restored, undefined)
 })

@@ -1,5 +1,5 @@
 // `backup recover` with restic and a real S3 server. The voting app runs on n1 to n3. n4 rehearses beside them. Then all three are
-// destroyed, and n4 and n5, which have never had an image or a volume, take their place.
+// destroyed, and n4, which still has the rehearsal's volumes, and n5, which has never had an image or a volume, take their place.
 
 import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, watch, writeFileSync } from 'node:fs'
@@ -164,11 +164,10 @@ async function interrupted(at: RegExp, interrupt: (killClient: () => void) => un
   if (!wasReached) throw new Error(`the recovery has ended before ${at}`)
 }
 
-async function wipe(host: LabHost): Promise<void> {
+/** Removes the images too, so that the next recovery loads them again. The volumes stay. */
+async function endRehearsal(host: LabHost): Promise<void> {
   await run(host, 'swarm leave --force')
   await host.docker(['system', 'prune', '--all', '--force'])
-  const volumes = (await host.docker(['volume', 'ls', '-q'])).stdout.split('\n').filter(Boolean)
-  await host.docker(['volume', 'rm', '--force', ...volumes])
 }
 
 function write(path: string, text: string): string {
@@ -252,11 +251,15 @@ t.test('a rehearsal serves the data, and neither acts for the living cluster nor
   t.match(rehearsal, { code: 0, stdout: 'This is a rehearsal' })
   const runs = await run(n4, 'service ps -q ticks')
   await run(n4, 'swarm update --label-add io.swarmctl.backups.schedule=@every\t1m')
-  await run(n4, 'service update --detach --label-add io.swarmctl.http=https://new.test voting_vote')
   await cluster.swarmctl(n4, 'service', 'update', '--detach', '--constraint-rm', 'node.hostname == n2', 'voting_db')
+  await counted(n4, 2, 2)
+  // This vote stays in the volumes of n4, and the real recovery must not count it.
+  await vote(n4, 'b')
+  await run(n4, 'service update --detach --label-add io.swarmctl.http=https://new.test voting_vote')
+  await counted(n4, 2, 3)
   await n4.restartSwarmd()
   await untilLed(n4)
-  await counted(n4, 2, 2)
+  await counted(n4, 2, 3)
   const beats = sentBy(n1)
   await until('the living cluster has sent two more heartbeats', async () => sentBy(n1) >= beats + 2)
   t.match((await n4.swarmctl(['status'])).stdout, /rehearsal/)
@@ -269,7 +272,7 @@ t.test('a rehearsal serves the data, and neither acts for the living cluster nor
   t.same(await repositoryFiles(), files)
   const counters = await must(n4.execArgv(['nft', 'list', 'table', 'ip', 'watch']))
   t.same(counters.match(/(?<=packets )\d+/g), ['0', '0'], 'no packet to a living node or the ACME server')
-  await wipe(n4)
+  await endRehearsal(n4)
 })
 
 t.test(
@@ -313,6 +316,9 @@ t.test(
     await obey(n5, /swarm join --token .*/)
     await obey(n4, /service update [^`]* voting_db/)
     await counted(n5, 2, 2)
+    await until("the rehearsal's data is kept and named", async () =>
+      (await n4.swarmctl(['status'])).stdout.includes('node n4 had data of voting_db-data from before the recovery'),
+    )
     t.equal(await serialOn(n4), serial, 'the certificate is the same')
     await vote(n5, 'a')
     await counted(n4, 3, 2)

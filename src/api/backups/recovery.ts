@@ -9,8 +9,12 @@ export interface Recovery {
   readonly isRehearsal: boolean
   /** the name of this cluster in the tags of its snapshots; each recovery chooses a new one */
   readonly writer: string
+  /** the first `Cluster.history.id` of the recovered cluster; undefined until that history has begun */
+  readonly history?: string
   /** the clusters that this one descends from; their snapshots up to `untilMs` are its history too */
   readonly ancestors: readonly { readonly writer: string; readonly untilMs: number }[]
+  /** the host names of the former nodes that had a volume of a global service, by node id */
+  readonly hostnames?: Readonly<Record<string, string>>
   /** The stored images, and the stacks or ids of the services that used each. Nodes may get such an image from a manager. */
   readonly images: readonly { readonly name: string; readonly owners: readonly string[] }[]
   /** for users: what the recovery could not bring back, and what to do */

@@ -2,10 +2,10 @@
 // folder, or let a rehearsal write to the original's storage.
 
 import { bindSources, overlaps } from '../../api/bind-sources.ts'
-import { storageOf, writtenMounts } from '../../api/data-mounts.ts'
+import { storageOf } from '../../api/data-mounts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
-import { labelledToStay, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData } from '../tasks/bind-data.ts'
 import { isMigration, withoutRun } from '../tasks/migrations.ts'
@@ -35,9 +35,7 @@ export function recoveredService(view: StoreView, service: Service, isRehearsal:
   const hold = reason && `${reason}. Then run \`swarmctl service update --force ${spec.Name}\``
   return {
     objects: [hold ? { ...service, hold } : service, ...keptTasks(service, tasks)],
-    notices: hold
-      ? [`${spec.Name} will wait: ${hold}.`]
-      : [...folderNotices(view, service), ...looseNotices(view, service)],
+    notices: hold ? [`${spec.Name} will wait: ${hold}.`] : folderNotices(view, service),
   }
 }
 
@@ -77,16 +75,6 @@ function folderNotices(view: StoreView, service: Service): readonly string[] {
   const paths = writtenFolders(service)
   if (waits || paths.length === 0) return []
   return [`${Name} writes to ${paths.join(', ')}, which is in no backup. It will start with what a node has there.`]
-}
-
-function looseNotices(view: StoreView, service: Service): readonly string[] {
-  const { Name, Labels } = service.spec
-  const loose = writtenMounts(service.spec, service.id).filter(
-    ({ labels }) => labelledToStay(false, labels, Labels, view.cluster()?.spec.Labels) === false,
-  )
-  if (loose.length === 0 || isGlobal(service.spec)) return []
-  const names = loose.map(({ name }) => name).join(', ')
-  return [`${Name} does not wait for ${names}, and may start without the data, because of ${VOLUMES_LABEL}=anywhere.`]
 }
 
 function writtenFolders(service: Service): readonly string[] {

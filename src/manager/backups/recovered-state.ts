@@ -11,6 +11,7 @@ import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { Store } from '../store/store.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import type { StateSnapshot } from './last-states.ts'
 import { recoveredService } from './recovered-services.ts'
 import { recoveredVolume } from './recovered-volumes.ts'
@@ -56,6 +57,7 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
     isRehearsal,
     writer: random.id(),
     ancestors: [...(repository.recovery?.ancestors ?? []), { writer: snapshot.writer, untilMs }],
+    hostnames: guestHostnames(view),
     images: (repository.images ?? []).map(({ name }) => ({
       name,
       owners: [...new Set(uses.flatMap((use) => (use.name === name && use.owner) || []))],
@@ -82,6 +84,13 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
       },
     ],
   }
+}
+
+/** A volume that still waits from an earlier recovery keeps its host name. */
+function guestHostnames(view: StoreView): Record<string, string> {
+  const earlier = requireRepository(view).recovery?.hostnames
+  const nodeIds = view.list('volume').flatMap(({ guest, nodeId }) => (guest ? nodeId : []))
+  return Object.fromEntries(nodeIds.map((id) => [id, earlier?.[id] ?? nodeName(view, id)]))
 }
 
 /** In a cluster that 0.1.0 has created, tasks would otherwise start at once, on empty volumes. */

@@ -75,6 +75,7 @@ function withoutOtherNodes(volume: Volume): Volume {
     formerHolders: undefined,
     move: undefined,
     restore: undefined,
+    restored: undefined,
     problem: undefined,
   }
 }

@@ -1,6 +1,7 @@
 // A restored or forced cluster continues from a state that may be older than the nodes' disks. So it cancels unfinished volume moves, job
 // runs and releases, and its tasks wait until the nodes have reported their data (volumes/history.ts).
 
+import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -24,11 +25,19 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
     .filter((task) => hasLastingSlot(view, task) && trackedMounts(view, task).length > 0)
   const changes: readonly Change[] = [
     updateTo({ ...cluster, history: { id, nodeIds } }),
+    ...beginRecovery(view, id),
     ...view.list('volume').flatMap(withoutTransfer),
     ...schedulesAfterRestore(view),
     ...unstarted.map((task) => updateTo({ ...task, desiredState: 'shutdown' })),
   ]
   return packChanges(changes.map((change) => [change]))
+}
+
+/** Notes the first history after `backup recover`, which tells the cluster's data from leftovers (volumes/leftovers.ts). */
+function beginRecovery(view: StoreView, history: string): readonly Change[] {
+  const repository = view.get('repository', REPOSITORY_ID)
+  if (!repository?.recovery || repository.recovery.history !== undefined) return []
+  return [updateTo({ ...repository, recovery: { ...repository.recovery, history } })]
 }
 
 /** A user's restore may have ended since, and must not replace the data again. One for lost data ends by itself if that data is found. */

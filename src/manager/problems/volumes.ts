@@ -3,14 +3,16 @@
 import type { Volume } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
+import { recoveredOver } from '../volumes/leftovers.ts'
 import { rivalsOf } from '../volumes/lines.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/problems.ts'
-import { nodeName, recoveryText, volumeReference } from '../volumes/volume-texts.ts'
-import { isLost, settingsOf } from '../volumes/volume-users.ts'
+import { nodeName, recoveryText, volumeReference, writtenText } from '../volumes/volume-texts.ts'
+import { isInService, isLost, settingsOf } from '../volumes/volume-users.ts'
 import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 
 /** Grace period for a failed copy: it is retried soon, and its target may only be restarting. */
@@ -39,7 +41,7 @@ export function problemsOfVolumes(view: StoreView, nowMs: number): readonly Prob
     // A recovery from a copy is listed under its own key, so that another problem of the volume cannot hide that writes were lost.
     return [
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
-      ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs)),
+      ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs)),
     ]
   })
 }
@@ -59,9 +61,14 @@ function missingOrDiverged(view: StoreView, volume: Volume, isDiverged: boolean,
 function unrestored(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
   const causes = volumeProblems(view, volume, nowMs)
   if (causes.length === 0) return undefined
+  // If the cluster has fewer nodes than before, no task may ever ask for the volume.
+  const isSpare =
+    !volume.problem &&
+    !volume.slots.some((claim) => isInService(view, claim)) &&
+    view.volumesNamed(volume.spec.Name).some((other) => !isLost(view, other))
   return {
     Kind: 'volume',
-    Severity: 'critical',
+    Severity: isSpare ? 'warning' : 'critical',
     Summary: `volume ${volume.spec.Name} waits for its backup`,
     Cause: causes.join('; '),
     Advice: 'Remove the cause; the cluster tries again by itself.',
@@ -129,6 +136,22 @@ function recovered(view: StoreView, volume: Volume, nowMs: number): Finding | un
     Advice: 'Check whether the application misses the last writes.',
     Command: command('volume', 'inspect', volumeReference(view, volume)),
     Since: recovery.at,
+  }
+}
+
+function leftover(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
+  const { spec, lineage, meta } = volume
+  const name = spec.Labels[KEPT_LABEL]
+  if (name === undefined || !isRecent(meta.createdAt, nowMs) || !recoveredOver(view, name, lineage)) return undefined
+  const reference = volumeReference(view, volume)
+  return {
+    Kind: 'volume',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, volume.nodeId)} had data of ${name} from before the recovery`,
+    Cause: `the backup takes its place, and the data is kept as ${reference}${writtenText(volume)}`,
+    Advice: 'Check whether you need it: `swarmctl volume use` chooses it instead of the backup.',
+    Command: command('volume', 'inspect', reference),
+    Since: meta.createdAt,
   }
 }
 

@@ -7,6 +7,7 @@ import { contains, isSpareOf, type Lineage, replaces } from '../../api/volumes/l
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
+import { needsItsSnapshot } from './leftovers.ts'
 import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
 
 /** A volume's status relative to another volume. `open` means undecided until a node reports or returns, or until a move ends. */
@@ -27,7 +28,7 @@ export function hasLineages(view: StoreView): boolean {
  */
 export function relativesOf(view: StoreView, volume: Volume): readonly Relative[] {
   const own = lineageOf(volume)
-  if (!own || isKept(volume) || !hasLineages(view)) return []
+  if (!own || isKept(volume) || !hasLineages(view) || needsItsSnapshot(view, volume)) return []
   const { Name } = volume.spec
   const relatives = view.volumesNamed(Name).flatMap((other): readonly Relative[] => {
     const theirs = other.id === volume.id ? undefined : lineageOf(other)

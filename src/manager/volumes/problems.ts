@@ -12,7 +12,7 @@ import { restoreText } from './restore-step.ts'
 import { isRestoring } from './restores.ts'
 import { ago, nodeName, recoveryText, toSecond, withoutNodeText } from './volume-texts.ts'
 import { groupOf, isLost, settingsOf, wholeCopies } from './volume-users.ts'
-import { remediesFor } from './wait-texts.ts'
+import { remediesFor, unplacedRemedy } from './wait-texts.ts'
 
 const REPLACED =
   'its node has data under its name, but that is other or older data, or its file swarmd-lineage is damaged'
@@ -24,7 +24,7 @@ export function volumeProblems(view: StoreView, volume: Volume, nowMs: number): 
     const isWaiting = volume.restore.toNodeId === '' && isLost(view, volume)
     return [
       ...(problem?.action === 'restore' ? [problem.message] : []),
-      ...(isWaiting ? [`it cannot be restored: ${restoreText(view, volume)}`] : []),
+      ...(isWaiting ? [`it cannot be restored: ${restoreText(view, volume)}${unplacedRemedy(view, volume)}`] : []),
     ]
   }
   if (presence === 'missing') {

@@ -1,6 +1,7 @@
 // Chooses the node that gets a restored volume. A volume that has its data stays where it is. A lost one goes to a node on which its tasks
 // can run, together with the other volumes that they need. Pure.
 
+import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import { dataMounts } from '../../api/data-mounts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -10,9 +11,10 @@ import { isDown, isLive } from '../tasks/slots.ts'
 import { movingGroup, suitsAll } from './moving-group.ts'
 import { neededVolumes } from './needed-volumes.ts'
 import { isRestoring, type Restoring } from './restores.ts'
+import { bySeniority } from './seniority.ts'
 import { cutPeers, receiverObstacle, tasksObstacle } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
-import { closedNodes, groupOf, isLost, tasksMounting } from './volume-users.ts'
+import { closedNodes, groupOf, isInService, isLost, tasksMounting } from './volume-users.ts'
 
 const MAX_REFUSALS = 3
 /** One transaction places all volumes of a group. */
@@ -26,6 +28,37 @@ export type RestorePlace =
 export function downloadObstacle(view: StoreView, nodeId: string): string {
   const problem = view.get('node', nodeId)?.description.ResticProblem
   return receiverObstacle(view, nodeId) || (problem ?? 'its swarmd is too old for backups')
+}
+
+/** Whether the volume has a restore that no node has taken yet. */
+export function isUnplaced(volume: Volume): volume is Restoring {
+  return volume.restore?.toNodeId === ''
+}
+
+/** Whether a replica or a global service would use the volume now. */
+function isNeeded(view: StoreView, { slots, guest }: Volume): boolean {
+  if (slots.length > 0) return slots.some((claim) => isInService(view, claim))
+  return guest !== undefined && view.byName('service', guest.service) !== undefined
+}
+
+/** The order in which volumes get a node. If the nodes are too few, the replicas that a smaller service keeps have their data. */
+export function byUrgency(view: StoreView): (a: Volume, b: Volume) => number {
+  const byClaims = (a: Volume, b: Volume): number => {
+    const [one, other] = [a, b].map(({ slots }) => slots.toSorted(bySeniority)[0])
+    return one && other ? bySeniority(one, other) : Number(!one) - Number(!other)
+  }
+  const hasHome = (volume: Volume): number => Number(namesakeNodes(view, volume).length > 0)
+  return (a, b) =>
+    Number(isNeeded(view, b)) - Number(isNeeded(view, a)) ||
+    byClaims(a, b) ||
+    hasHome(b) - hasHome(a) ||
+    compareText(a.id, b.id)
+}
+
+/** After `backup recover`, for the volume of a global service: the nodes with the host name of its former node. */
+function namesakeNodes(view: StoreView, { guest, nodeId }: Volume): readonly Node[] {
+  const hostname = guest && view.get('repository', REPOSITORY_ID)?.recovery?.hostnames?.[nodeId]
+  return hostname ? view.nodesNamed(hostname) : []
 }
 
 /** Whether the restore's node is no longer the right one. */
@@ -66,10 +99,12 @@ export function placeRestore(view: StoreView, volume: Restoring): RestorePlace {
 /** All nodes, the best first. */
 function rankedNodes(
   view: StoreView,
-  { nodeId, restore, problem }: Restoring,
+  volume: Restoring,
   tasks: readonly Task[],
   pending: readonly Restoring[],
 ): readonly Node[] {
+  const { nodeId, restore, problem } = volume
+  const preferred = [nodeId, restore.preferredNodeId, ...namesakeNodes(view, volume).map(({ id }) => id)]
   const homes = new Set(
     tasks
       .flatMap((task) => neededVolumes(view, task).flat())
@@ -79,7 +114,7 @@ function rankedNodes(
     Number(isDown(node)),
     Number(problem?.action === 'restore' && problem.nodeId === node.id),
     Number(!homes.has(node.id)),
-    Number(node.id !== nodeId && node.id !== restore.preferredNodeId),
+    Number(!preferred.includes(node.id)),
     Number((node.spec.Availability ?? 'active') !== 'active'),
     cutPeers(view, node.id).length,
     view.volumesOfNode(node.id).length + pending.filter((other) => other.restore.toNodeId === node.id).length,
@@ -115,6 +150,8 @@ function nameObstacle(view: StoreView, volume: Volume, nodeId: string): string {
   if (nodeId === volume.nodeId) return ''
   if (view.volumeAt(nodeId, spec.Name) || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
     return `it has another volume ${spec.Name}`
+  if (!isNeeded(view, volume) && others.some((other) => isUnplaced(other) && isNeeded(view, other)))
+    return `a volume ${spec.Name} that a task needs comes first`
   const service = guest && slots.length === 0 ? view.byName('service', guest.service) : undefined
   if (!service) return ''
   if (view.get('node', volume.nodeId))

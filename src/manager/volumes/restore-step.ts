@@ -10,7 +10,7 @@ import { isRunningMigration } from '../tasks/migrations.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { updated } from './binding.ts'
-import { isMisplaced, placeRestore } from './restore-places.ts'
+import { byUrgency, isMisplaced, isUnplaced, placeRestore } from './restore-places.ts'
 import { cancelRestore, isInstalling, isRestoring, type Restoring, resumed, unplaced } from './restores.ts'
 import { nodeName } from './volume-texts.ts'
 import { isLost, tasksMounting } from './volume-users.ts'
@@ -27,7 +27,7 @@ export function advanceRestores(view: StoreView, context: ReconcileContext): rea
   ].filter((transaction) => transaction.length > 0)
   if (steps.length > 0) return steps
   // One group at a time, because each choice takes room on its node.
-  for (const volume of open.filter(({ restore }) => restore.toNodeId === '')) {
+  for (const volume of open.filter(isUnplaced).sort(byUrgency(view))) {
     const place = placeRestore(view, volume)
     if (place.kind === 'node')
       return [place.volumes.map((one) => updated(one, { restore: { ...one.restore, toNodeId: place.nodeId } }))]

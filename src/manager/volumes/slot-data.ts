@@ -44,7 +44,9 @@ export type SlotData =
 
 export function slotData(view: StoreView, task: Task, mount: DataMount): SlotData {
   const own = hasLastingSlot(view, task) ? volumeOfSlot(view, task, mount.name) : undefined
-  if (!stays(view, task.serviceId, mount, own) || own?.storage === 'shared') return { kind: 'any' }
+  // A reader or a job has no claim, but must not start before a recovery has brought the data back either.
+  const awaited = own ?? view.volumesNamed(mount.name).find(({ restore }) => restore?.isForLoss)
+  if (!stays(view, task.serviceId, mount, awaited) || own?.storage === 'shared') return { kind: 'any' }
   if (own) return { kind: 'own', volume: own }
   const namesakes = view.volumesNamed(mount.name).filter(({ storage }) => storage !== 'shared')
   return mount.writes ? forWriter(view, task, mount, namesakes) : forReader(view, task, mount, namesakes)

@@ -9,6 +9,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'
+import { recoveredOver } from './leftovers.ts'
 import { groupOf, lineageOf, storedAs } from './volume-users.ts'
 
 /** One completed copy of a volume on a node's disk. */
@@ -72,7 +73,9 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
     listed.set(volume.id, best && (listing(volume, nodeId, best) ?? asListed(volume, nodeId, best)))
   }
   const heads = ownerless.filter((copy) => !ownerless.some((other) => isBefore(copy, other)))
-  const isReplaced = (lineage: Lineage): boolean => relatives(view, lineage).some(([, own]) => replaces(own, lineage))
+  const isReplaced = (lineage: Lineage): boolean =>
+    recoveredOver(view, lineage.name, lineage) !== undefined ||
+    relatives(view, lineage).some(([, own]) => replaces(own, lineage))
   const isKept = (lineage: Lineage): boolean =>
     view.volumesKeptFrom(lineage.name).some((kept) => kept.lineage && contains(kept.lineage, lineage))
   const isOfReplacement = ({ name, branch }: Lineage): boolean =>

@@ -14,6 +14,7 @@ import { isLive, mayRun } from '../tasks/slots.ts'
 import { newVolume, removed, updated } from './binding.ts'
 import { created, NOT_REPLACED } from './found-data.ts'
 import { historyOf, isUnheard } from './history.ts'
+import { needsItsSnapshot, recoveredOver } from './leftovers.ts'
 import { hasLineages } from './lines.ts'
 import { asListed, type CopySurvey, type FoundCopy, surveyCopies } from './survey-copies.ts'
 import {
@@ -142,7 +143,7 @@ class SurveyPass {
       if (this.#isOfMove(found.name, found)) continue
       if (this.#isNewer(namesakes.map(({ meta }) => meta.version))) continue
       const change = discovered(view, nodeId, found, this.#context)
-      if ('object' in change && change.object.kind === 'volume') this.#add(change.object, change)
+      if (change && 'object' in change && change.object.kind === 'volume') this.#add(change.object, change)
     }
   }
 
@@ -303,12 +304,25 @@ function isScaledAway(view: StoreView, { service, slot, mount }: VolumeUser): bo
   return !mount.isPerSlot && !isFilled(view, service.id, slot) && view.tasksOfService(service.id).some(isLive)
 }
 
-function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs, random }: ReconcileContext): Change {
+function discovered(
+  view: StoreView,
+  nodeId: string,
+  found: FoundVolume,
+  { nowMs, random }: ReconcileContext,
+): Change | undefined {
   const { name, labels, stamp, storage, sizeBytes, lineage } = found
+  const recovered = recoveredOver(view, name, lineage)
+  if (recovered && !wasMounted(view, nodeId, name)) {
+    // A restore that is about to install its snapshot there keeps the leftover itself.
+    if (view.volumesNamed(name).some(({ move }) => move?.toNodeId === nodeId)) return undefined
+    const aside = { nodeId, stamp, keepAs: keptName(name, 'replaced', formatTime(nowMs)) }
+    return updated(recovered, { leftBehind: [...recovered.leftBehind, aside] })
+  }
   // Look for the record of a lost volume with the same data. There is one if the machine has left and rejoined as a new node, or if a
   // backup was restored on it.
   const lost = view
     .volumesNamed(name)
+    .filter((other) => !needsItsSnapshot(view, other))
     .find(
       (other) =>
         stamp !== '' && other.stamp === stamp && !other.move && isLost(view, other) && isSameData(other, found),
@@ -332,6 +346,13 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
     awaits: undefined,
     ...NOT_REPLACED,
   })
+}
+
+/** Whether a task of this cluster may have used the name on the node. */
+function wasMounted(view: StoreView, nodeId: string, name: string): boolean {
+  return view
+    .tasksOfNode(nodeId)
+    .some((task) => (mayRun(task) || task.status.container) && dataMounts(task).some((mount) => mount.name === name))
 }
 
 /** Creates a volume record for a copy that belongs to no record, so that a user can see the copy, and start from it or delete it. */

@@ -11,6 +11,7 @@ import { joinersFilter } from '../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../scheduler/volume-placement.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
 import { nodesInDoubt, unheardNodes } from './history.ts'
 import { contestedVolumes, isContested } from './lines.ts'
@@ -88,17 +89,21 @@ export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter
 }
 
 /**
- * A lost volume that is being restored, and that no slot claims, such as that of a global service. A task that has no data of its own must
- * not start on an empty volume of that name meanwhile.
+ * A lost volume that is being restored, and that no claim makes the task wait for: no slot claims it, or the task is that of a global
+ * service. A task that has no data of its own must not start on an empty volume of that name meanwhile.
  */
 function awaitedRestore(view: StoreView, task: Task, mounts: readonly DataMount[]): Restoring | undefined {
   const isAwaited = (volume: Restoring): boolean => {
-    const { toNodeId } = volume.restore
-    if (volume.slots.length > 0 || !isLost(view, volume)) return false
+    const { toNodeId, isForLoss } = volume.restore
+    if ((volume.slots.length > 0 && !(isForLoss && isOfGlobalService(view, task))) || !isLost(view, volume))
+      return false
     if (!task.nodeId) return true
     return toNodeId === task.nodeId || (toNodeId === '' && !view.volumeAt(task.nodeId, volume.spec.Name))
   }
-  return mounts.flatMap(({ name }) => view.volumesNamed(name).filter(isRestoring)).find(isAwaited)
+  return mounts
+    .filter(({ name }) => !volumeOfSlot(view, task, name))
+    .flatMap(({ name }) => view.volumesNamed(name).filter(isRestoring))
+    .find(isAwaited)
 }
 
 function closedFor(view: StoreView, name: string): readonly string[] {

@@ -9,6 +9,7 @@ import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
+import { isUnplaced, placeRestore } from './restore-places.ts'
 import { restoreText } from './restore-step.ts'
 import { isRestoring, type Restoring } from './restores.ts'
 import { moveObstacle, targetObstacle } from './targets.ts'
@@ -61,7 +62,13 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
 export function restoreWaitText(view: StoreView, volume: Restoring): string {
   const { spec, restore, problem } = volume
   const failure = problem?.action === 'restore' ? `; the last attempt has failed: ${problem.message}` : ''
-  return `waiting for the volume ${spec.Name} to be restored from the backup of ${toSecond(restore.takenAt)}: ${restoreText(view, volume)}${failure}`
+  return `waiting for the volume ${spec.Name} to be restored from the backup of ${toSecond(restore.takenAt)}: ${restoreText(view, volume)}${failure}${unplacedRemedy(view, volume)}`
+}
+
+/** The end of a text about a restore that no node can take; otherwise empty. */
+export function unplacedRemedy(view: StoreView, volume: Restoring): string {
+  if (!isUnplaced(volume) || placeRestore(view, volume).kind === 'node') return ''
+  return `; let a suitable machine join, or end the wait without the data: \`swarmctl volume rm --force ${volumeReference(view, volume)}\``
 }
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {

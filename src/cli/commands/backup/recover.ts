@@ -32,6 +32,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   }
   const body: RecoverRequest = { ...options, Access: await readRepositoryFlags(context, flags, address) }
   const client = await context.client()
+  context.stdout.write('Reading the repository. This may take some minutes.\n')
   const recovered = await follow(context, client, body)
   context.stdout.write(report(recovered))
   await warnOfRestoredUsers(context, client)

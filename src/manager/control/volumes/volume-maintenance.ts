@@ -22,6 +22,7 @@ import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../../volumes/binding.ts'
 import { contestedVolumes, isContested, relativesOf } from '../../volumes/lines.ts'
+import { isUnplaced } from '../../volumes/restore-places.ts'
 import { hasWriter } from '../../volumes/slot-data.ts'
 import { eachCopy, type FoundCopy } from '../../volumes/survey-copies.ts'
 import type { Surveyor } from '../../volumes/surveyor.ts'
@@ -31,6 +32,7 @@ import { nodeName, toSecond, volumeReference } from '../../volumes/volume-texts.
 import {
   groupOf,
   isKept,
+  isLost,
   lineageOf,
   settingsOf,
   storedAs,
@@ -118,7 +120,11 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   const answers = !force && isKept(findVolume(view, id)) ? await surveyAll(context, 0) : undefined
   const volume = findVolume(view, id)
   if (!force && volume.leftBy?.length) return await dismissLeftData(context, volume)
-  const state = currentState(view, volume)
+  // A restore that no node has taken has changed nothing yet, and its snapshot stays in the repository.
+  const state = currentState(
+    view,
+    force && isUnplaced(volume) && isLost(view, volume) ? { ...volume, restore: undefined } : volume,
+  )
   const copies = volume.copies.map(
     ({ nodeId, takenAt }) => `on node ${nodeName(view, nodeId)} (of ${toSecond(takenAt)})`,
   )
@@ -204,7 +210,10 @@ export function forgetVolume(context: MaintenanceContext, volume: Volume): Promi
   return surveyor.dropping(async () => {
     await proposeCurrent(context, (view) => {
       const current = view.get('volume', volume.id)
-      if (current && (current.move || current.restore || current.nodeId !== volume.nodeId))
+      if (
+        current &&
+        (current.move || current.restore?.toNodeId !== volume.restore?.toNodeId || current.nodeId !== volume.nodeId)
+      )
         throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
       return current && [removed(current)]
     })

@@ -8,12 +8,15 @@ import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
 import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { someOf } from '../../../../lib/text/some-of.ts'
 import { formatTime } from '../../../../lib/time/clock.ts'
 import { recoveredState } from '../../../../manager/backups/recovered-state.ts'
 import { repositoryOf, requireRepository } from '../../../../manager/backups/repository.ts'
+import { surplusVolumes } from '../../../../manager/backups/surplus-volumes.ts'
 import { unplacedServices } from '../../../../manager/backups/unplaced-services.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { toSecond } from '../../../../manager/volumes/volume-texts.ts'
+import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import type { RestoreRequest } from '../../../membership-requests.ts'
 import type { MembershipAccess, ResticAccess } from '../../cluster-access.ts'
 import { engineImage } from '../../engine/image-store.ts'
@@ -37,6 +40,7 @@ export interface RecoverOptions {
 }
 
 const PASSWORD_BYTES = 32
+const MAX_NAMED_VOLUMES = 10
 /** After these errors the next image would fail too, and a repeated request may succeed. */
 const INTERRUPTIONS: ReadonlySet<string> = new Set(['REPOSITORY_UNREACHABLE', 'ENGINE_UNAVAILABLE'])
 
@@ -50,6 +54,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
   const { id, sshHostKeys } = await server.cluster.restic().open({ kind: 'open-repository', access }, signal)
   const repository: KnownRepository = { ...access, id, ...(sshHostKeys && { sshHostKeys }) }
   if (earlier && requireRepository(earlier).access.id !== id) throw inCluster()
+  const before = earlier ? undefined : await server.engine.docker(signal).listVolumes().catch(unlessRefused)
   const failedImages = earlier
     ? await loadImages(options, repository, await lackingImages(options, earlier))
     : await createCluster(options, repository)
@@ -64,9 +69,25 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
       .list('volume')
       .flatMap(({ spec, restore }) => (restore ? { Name: spec.Name, TakenAt: restore.takenAt } : [])),
     Unplaced: unplacedServices(view),
-    Notices: notices,
+    Notices: [
+      ...leftoverNotices(
+        view,
+        (before?.Volumes ?? []).map(({ Name }) => Name),
+      ),
+      ...surplusVolumes(view),
+      ...notices,
+    ],
     FailedImages: failedImages,
   }
+}
+
+/** @param names the volumes that this machine had before */
+function leftoverNotices(view: StoreView, names: readonly string[]): readonly string[] {
+  const replaced = names.filter((name) => view.volumesNamed(name).some(({ restore, restored }) => restore ?? restored))
+  if (replaced.length === 0) return []
+  return [
+    `This machine already has data of ${someOf(replaced.sort(), MAX_NAMED_VOLUMES)}. The backup takes its place, and it is kept as NAME.replaced-TIME: see \`swarmctl volume ls\`.`,
+  ]
 }
 
 /** The store of a cluster that an earlier request of the same kind has made. */

@@ -70,7 +70,7 @@ export async function newestState(
   const left = new Set(
     all.filter(({ timeMs, writer }) => timeMs <= wanted.untilMs && [writer, ''].includes(wanted.writer)),
   )
-  if (left.size === 0) throw noState(all, wanted.writer)
+  if (left.size === 0) throw noState(all, wanted)
   const confirmed = new Set<StateSnapshot>()
   const identities = new Map<string, Promise<string>>()
   let opened: OpenedState | undefined
@@ -144,8 +144,17 @@ async function fetched(
   return Buffer.concat(chunks)
 }
 
-function noState(all: readonly StateSnapshot[], writer: string): CodedError {
+function noState(all: readonly StateSnapshot[], { writer, untilMs }: WantedState): CodedError {
   const own = all.filter((one) => [one.writer, ''].includes(writer)).sort((a, b) => a.timeMs - b.timeMs)
+  const earlier = all
+    .filter(({ clusterId, timeMs }) => clusterId === own[0]?.clusterId && timeMs <= untilMs)
+    .sort((a, b) => b.timeMs - a.timeMs)
+  if (own[0] && earlier[0]) {
+    return new CodedError(
+      'NOT_FOUND',
+      `the first state of that cluster is of ${timeOf(own[0])}, after its recovery: for the earlier one of ${timeOf(earlier[0])}, give --cluster ${earlier[0].writer}`,
+    )
+  }
   const message = own[0]
     ? `the repository has no state of that time: the oldest is of ${timeOf(own[0])}`
     : all.length > 0
